@@ -4,6 +4,7 @@
 Each request is a line of FOLDER/received: {"path", "headers", "body"}; each mail {"greeting", "from", "to",
 "mail"}; and "at", when it came (seconds since 1970). It answers the status in
 FOLDER/status (else 200), and then does not keep what came, and as many bytes as FOLDER/answer says (else 2).
+With FOLDER/unknown, a GET is answered as healthchecks.io does for a check that it lacks.
 With FOLDER/echo, a refusal repeats the request. The mail server waits FOLDER/delay seconds before it
 answers the end of a mail, and then says the lines of FOLDER/reply, if there is one.
 """
@@ -43,8 +44,10 @@ class Web(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         keep({"path": self.path, "headers": {}, "body": {"alerts": []}})
         self.send_response(wanted_status())
-        self.send_header("Content-Length", "0")
+        text = b"OK (not found)" if (FOLDER / "unknown").exists() else b""
+        self.send_header("Content-Length", str(len(text)))
         self.end_headers()
+        self.wfile.write(text)
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))

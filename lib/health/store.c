@@ -200,8 +200,11 @@ static bool read_rows(cx_statement *statement, json_t **list, cx_err *err)
 }
 
 bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t max, json_t **changes,
-                             cx_err *err)
+                             json_t **events, cx_err *err)
 {
+    CX_AUTO(cx_json_free) json_t *rows = NULL;
+    json_t *row;
+    size_t at;
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
     if (!cx_db_prepare(store->db,
@@ -211,7 +214,13 @@ bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t ma
         return false;
     cx_bind_int(statement, 1, since_ms);
     cx_bind_int(statement, 2, (int64_t)max);
-    return read_rows(statement, changes, err);
+    if (!read_rows(statement, &rows, err))
+        return false;
+    *changes = json_array();
+    *events = json_array();
+    json_array_foreach (rows, at, row)
+        json_array_append(cx_json_has_text(row, "state", "event") ? *events : *changes, row);
+    return true;
 }
 
 /* ---- outbox */

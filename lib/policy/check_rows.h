@@ -230,7 +230,7 @@ CHECK(FILESYSTEM_MOUNTED, "filesystem_mounted", "node", .flags = CX_IS_HOST,
                   "a file system of /etc/fstab is not mounted: programs miss its files, and write to the disk below"}})
 
 CHECK(FAILED_UNITS, "failed_units", "node", .unit = "units", .flags = CX_IS_HOST,
-      .meaning = "Warns of failed systemd units that no other check covers.",
+      .meaning = "Warns of systemd units that have failed or keep ending, unless another check covers them.",
       .command = "systemctl status --failed", .runs_on_host = true,
       .alerts = {{"unit_failed", "warning", "", "10s", "a systemd unit, or the job of a timer, has failed"}})
 
@@ -318,6 +318,12 @@ CHECK(SERVICES_UNCHECKED, "services_unchecked", "node", .flags = CX_IS_FOR_ALERT
       .command = "sudo systemctl restart cx-service-checks", .runs_on_host = true,
       .alerts = {{"services_not_checked", "critical", "", "30s",
                   "nobody checks the services of a host, so their failures would page nobody"}})
+
+CHECK(BACKUP_LAPSE, "backup_lapse", "node", .flags = CX_IS_FOR_ALERTS | CX_IS_ADVISORY,
+      .meaning = "Critical when the node or a service has had no good backup for a day, or the drill has failed for a day.",
+      .command = "sudo caxton runbook backup-failure", .runs_on_host = true,
+      .alerts = {{"backups_at_risk", "critical", "", "30s",
+                  "a backup or the drill has failed for a day: the loss of this host would lose data"}})
 
 CHECK(PARTITION_DETECTED, "partition_detected", "cluster", .flags = CX_IS_FOR_ALERTS,
       .meaning = "The network is split.",

@@ -11,7 +11,8 @@
 
 enum { ALERTS_MAX = 200, ACTIONS_MAX = 50, DASHBOARD_URL_MAX = 200 };
 
-static const char critical_repeat[] = "4h"; /* one overlooked message must not be all */
+/* One overlooked message must not be all. */
+static const char critical_repeat[] = "4h", warning_repeat[] = "24h";
 static const char *const severities[] = {"critical", "warning", "info", NULL};
 
 /* Names that the operators' policy uses without defining them: they log until somebody defines either. */
@@ -184,10 +185,10 @@ static const cx_rule alert_keys[] = {
     {"runbook", CX_TYPE_TEXT, .read = read_runbook, .derived = "that of the condition",
      .doc = "The name of a [runbook](runbooks.md#name-it-in-an-alert), or any command; it is sent "
             "with the alert. `{subject}` becomes the node or service."},
-    {"repeat", CX_TYPE_DURATION, NULL, 0, CX_DAYS(30), .except = {{"critical", critical_repeat}},
-     .check = check_repeat,
+    {"repeat", CX_TYPE_DURATION, NULL, 0, CX_DAYS(30),
+     .except = {{"critical", critical_repeat}, {"warning", warning_repeat}}, .check = check_repeat,
      .doc = "How often the alert is sent again until it is acknowledged; at least `1m`, or `0s` "
-            "for never."},
+            "for never. Warnings with `24h` are repeated together, in one message."},
     {0},
 };
 
@@ -247,8 +248,8 @@ static json_t *describe_built_in(const cx_check_row *check, const cx_check_alert
                   "condition", text, "parsed_condition", cx_condition_to_json(&condition),
                   "actions", actions, "description", row->description);
     cx_rule_set_duration(alert, "duration", duration_ms);
-    if (strcmp(row->severity, "critical") == 0 &&
-        cx_duration_parse(critical_repeat, &duration_ms, &err))
+    if (cx_duration_parse(strcmp(row->severity, "critical") == 0 ? critical_repeat : warning_repeat,
+                          &duration_ms, &err))
         cx_rule_set_duration(alert, "repeat", duration_ms);
     if (check->command != NULL)
         json_object_set_new(alert, "runbook", json_string(check->command));

@@ -180,6 +180,9 @@ static const cx_rule job_keys[] = {
     {"overlap", CX_TYPE_WORD, "wait", .words = CX_WORDS("wait", "skip"),
      .doc = "What a planned time does while the last run goes on: wait until it is missed, or be "
             "skipped without an alert."},
+    {"severity", CX_TYPE_WORD, "critical", .words = CX_WORDS("critical", "warning"),
+     .doc = "What a failed or missed run is. A warning pages nobody, and is sent if it lasts for 5 "
+            "minutes."},
     {"enabled", CX_TYPE_FLAG, "true", .doc = "With `false`, the job starts only by hand."},
     {"user", CX_TYPE_TEXT, .check = check_user, .derived = "the description's",
      .doc = "The user who runs the job."},

@@ -108,10 +108,11 @@ unlock_ca() {
 }
 
 # run_checks: writes the results to $scratch/checks. False while one fails, unless its service is missing anyway. cx-health
-# calls a failing check ok while its service is starting, which proves nothing here.
+# calls a failing check ok while its service is starting, which proves nothing here. The websites of `caxton setup` are asked by
+# their public names, which lead to the living host.
 run_checks() {
     answer cx-health run-checks --once --json >"$scratch/checked.json" || exit
-    jq -c '.services[] | {service} + (.checks[]?, (.error | values | {name: "description", status: "unknown", message})
+    jq -c '.services[] | select(.service != "websites") | {service} + (.checks[]?, (.error | values | {name: "description", status: "unknown", message})
         | {name, status: (if .starting then "critical" else .status end), message})' "$scratch/checked.json" >"$scratch/checks" || exit
     jq -c --slurpfile missing "$scratch/missing" 'select((.status | IN("ok", "warning")) or ("service \(.service)" | IN($missing[].what)) | not)' \
         "$scratch/checks" >"$scratch/failing" || exit

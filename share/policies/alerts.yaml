@@ -8,7 +8,7 @@
 #       send_alert: {type: slack, url_file: /etc/caxton/slack.url}
 #     disabled: [high_cpu_usage]
 # The types are log, exec, webhook, ntfy, slack, pagerduty, alertmanager, smtp; `caxton alerts test NAME`
-# tries one. A critical alert is sent again every 4 hours, or as its `repeat` says; 0s is never.
+# tries one. A critical alert is sent again every 4 hours and a warning every 24, or as its `repeat` says; 0s is never.
 #
 # When a receiver refuses an alert, or can't be reached for 20 seconds, and `retries` more attempts don't
 # help:

@@ -351,6 +351,14 @@ groups:
           summary: "services_not_checked on {{ $labels.node_id }}"
           description: "nobody checks the services of a host, so their failures would page nobody"
           runbook: "sudo systemctl restart cx-service-checks"
+      - alert: backups_at_risk
+        expr: "max by (job, node_id) ((cx_check_status{name=\"backup_lapse\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 30s
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "backups_at_risk on {{ $labels.node_id }}"
+          description: "a backup or the drill has failed for a day: the loss of this host would lose data"
+          runbook: "sudo caxton runbook backup-failure"
       - alert: policies_differ
         expr: "max by (job) ((cx_check_status{name=\"policy_consistency\"} > 0) < 3)"
         for: 10m

@@ -1,10 +1,10 @@
-// The charts of the dashboard: the main figures of the last 24 hours, and their values at a time that the reader chooses.
+// The charts of the dashboard: the main figures of the last 30 days, and their values at a time that the reader chooses.
 // dashboard.js calls this file, and has the state and the helpers.
 'use strict';
 
 const DAY_SECONDS = 86400;
 const BUCKET_SECONDS = 15;
-const GAP_SECONDS = 150; // between points that are further apart, nothing was measured
+const MONTH_SECONDS = 30 * DAY_SECONDS;
 const SAMPLES_MAX = 800; // of a node
 const AXIS_WIDTH = 52;
 const percentWords = (value) => `${Number(value.toFixed(1))}%`;
@@ -16,10 +16,14 @@ const CHARTS = [
   { id: 'failures', lines: [['failed', '', 7]], words: percentWords },
 ];
 let samples = new Map(); // node id -> rows of the last hour, some seconds apart
-let minutes = []; // rows of the last day, of the chosen nodes
+let minutes = []; // rows of the last day or month, of the chosen nodes
 let chosenSeconds = null; // the start of the chosen minute; null: now
 
 const isoTime = (seconds) => new Date(seconds * 1000).toISOString();
+const isMonth = () => Number(byId('chart-range').value) > DAY_SECONDS;
+const stepSeconds = () => (isMonth() ? 600 : 60);
+const gapSeconds = () => 2.5 * stepSeconds(); // between points that are further apart, nothing was measured
+const timeWords = (seconds) => `${isMonth() ? `${day(isoTime(seconds)).slice(5)} ` : ''}${bothClocks(isoTime(seconds))}`;
 
 // ---- the figures
 
@@ -29,10 +33,17 @@ async function fetchSamples() {
   if (state) drawCharts();
 }
 
+function figuresPath() {
+  const query = new URLSearchParams();
+  if (byId('chart-node').value) query.set('node', byId('chart-node').value);
+  if (isMonth()) query.set('period', 'month');
+  return `api/v1/figures?${query}`;
+}
+
 async function fetchMinutes() {
-  const node = byId('chart-node').value;
-  const answer = await fetchJson(`api/v1/figures${node && `?node=${encodeURIComponent(node)}`}`);
-  if (node !== byId('chart-node').value) return; // another node was chosen meanwhile
+  const path = figuresPath();
+  const answer = await fetchJson(path);
+  if (path !== figuresPath()) return; // the reader has chosen anew meanwhile
   minutes = listOf(answer.figures);
   if (state) drawCharts();
 }
@@ -47,7 +58,7 @@ function noteSamples() {
     const latency = node.latency_ms || {};
     const system = node.system || {};
     list.push([seconds, latency.p50, latency.p99, (node.messages || {}).queued,
-      system.cpu_percent, system.memory_percent, system.disk_percent, node.error_rate_percent]);
+      system.cpu_percent, system.memory_percent, system.fullest_percent, node.error_rate_percent]);
     samples.set(id, list.slice(-SAMPLES_MAX));
   }
 }
@@ -74,15 +85,15 @@ function recentPoints(column, add) {
 // The samples, and the saved minutes where there is no sample.
 function pointsOf(column, add) {
   const recent = recentPoints(column, add);
-  const covered = new Set(recent.map(([seconds]) => seconds - seconds % 60));
+  const covered = new Set(recent.map(([seconds]) => seconds - seconds % stepSeconds()));
   return minutes.filter((row) => !covered.has(row[0]) && numberOf(row[column]) !== null)
     .map((row) => [row[0], row[column]]).concat(recent).sort((a, b) => a[0] - b[0]);
 }
 
 // The highest value of the chosen minute, or the newest one; null: nothing was measured then.
 function chosenValue(points) {
-  if (chosenSeconds === null) return points.length && points.at(-1)[0] > nowMs() / 1000 - GAP_SECONDS ? points.at(-1)[1] : null;
-  const values = points.filter(([seconds]) => seconds >= chosenSeconds && seconds < chosenSeconds + 60).map(([, value]) => value);
+  if (chosenSeconds === null) return points.length && points.at(-1)[0] > nowMs() / 1000 - gapSeconds() ? points.at(-1)[1] : null;
+  const values = points.filter(([seconds]) => seconds >= chosenSeconds && seconds < chosenSeconds + stepSeconds()).map(([, value]) => value);
   return values.length ? Math.max(...values) : null;
 }
 
@@ -90,8 +101,8 @@ function chosenValue(points) {
 function shownPeriod() {
   const now = nowMs() / 1000;
   const known = now - Math.min(minutes.length ? minutes[0][0] : now - 3600, chosenSeconds ?? now);
-  const range = Math.min(Number(byId('chart-range').value), [300, 900, 1800, 3600, 21600].find((seconds) => known <= seconds) || DAY_SECONDS);
-  const last = Math.min(now, Math.max((chosenSeconds ?? now) + range / 2, now - DAY_SECONDS + range));
+  const range = Math.min(Number(byId('chart-range').value), [300, 900, 1800, 3600, 21600, DAY_SECONDS].find((seconds) => known <= seconds) || MONTH_SECONDS);
+  const last = Math.min(now, Math.max((chosenSeconds ?? now) + range / 2, now - (isMonth() ? MONTH_SECONDS : DAY_SECONDS) + range));
   return [last - range, last];
 }
 
@@ -116,8 +127,8 @@ function pathOf(points, x, y) {
   let path = '';
   let last = -Infinity;
   for (const [seconds, value] of points) {
-    path += `${seconds - last > GAP_SECONDS ? 'M' : 'L'}${x(seconds).toFixed(1)} ${y(value).toFixed(1)}`;
-    if (seconds - last > GAP_SECONDS) path += 'h1';
+    path += `${seconds - last > gapSeconds() ? 'M' : 'L'}${x(seconds).toFixed(1)} ${y(value).toFixed(1)}`;
+    if (seconds - last > gapSeconds()) path += 'h1';
     last = seconds;
   }
   return path;
@@ -136,7 +147,7 @@ function drawChart(element, lines, words, [first, last]) {
     parts.push(svg('text', { x: AXIS_WIDTH - 6, y: y(top * share) + 4, 'text-anchor': 'end' }, share ? words(top * share) : '0'));
   }
   for (const [seconds, anchor] of [[first, 'start'], [last, 'end'], ...(width > 480 ? [[(first + last) / 2, 'middle']] : [])])
-    parts.push(svg('text', { x: x(seconds), y: height - 3, 'text-anchor': anchor }, nowMs() / 1000 - seconds < 5 ? 'now' : bothClocks(isoTime(seconds))));
+    parts.push(svg('text', { x: x(seconds), y: height - 3, 'text-anchor': anchor }, nowMs() / 1000 - seconds < 5 ? 'now' : timeWords(seconds)));
   for (const line of lines) parts.push(svg('path', { class: line.name, d: pathOf(line.points, x, y) || 'M0 0' }));
   if (chosenSeconds !== null) parts.push(svg('line', { class: 'chosen', x1: x(chosenSeconds), x2: x(chosenSeconds), y1: 0, y2: y(0) }));
   element.setAttribute('viewBox', `0 0 ${width} ${height}`);
@@ -154,7 +165,7 @@ function drawCharts() {
     drawChart(byId(chart.id), lines, chart.words, period);
     setText(byId(`${chart.id}-now`), values.join(', ') || 'not measured');
   }
-  setText(byId('chart-when'), chosenSeconds === null ? 'now' : `at ${bothClocks(isoTime(chosenSeconds))}, ${ago(isoTime(chosenSeconds))} ago`);
+  setText(byId('chart-when'), chosenSeconds === null ? 'now' : `at ${timeWords(chosenSeconds)}, ${ago(isoTime(chosenSeconds))} ago`);
   byId('chart-now').hidden = chosenSeconds === null;
 }
 
@@ -174,7 +185,7 @@ function drawChoice(rows) {
 // ---- choosing
 
 function chooseTime(seconds) {
-  chosenSeconds = seconds === null ? null : Math.floor(seconds / 60) * 60;
+  chosenSeconds = seconds === null ? null : Math.floor(seconds / stepSeconds()) * stepSeconds();
   byId('chart-time').value = seconds === null ? '' : clock(isoTime(seconds));
   drawCharts();
 }
@@ -183,6 +194,7 @@ function chooseTime(seconds) {
 function onTimeTyped(event) {
   const now = Math.floor(nowMs() / 1000);
   chosenSeconds = event.target.value === '' ? null : now - (now - event.target.valueAsNumber / 1000) % DAY_SECONDS;
+  if (chosenSeconds !== null) chosenSeconds -= chosenSeconds % stepSeconds();
   drawCharts();
 }
 
@@ -199,7 +211,10 @@ function startCharts() {
     drawCharts();
     refresh();
   });
-  byId('chart-range').addEventListener('change', drawCharts);
+  byId('chart-range').addEventListener('change', () => {
+    chooseTime(chosenSeconds);
+    refresh();
+  });
   byId('chart-time').addEventListener('change', onTimeTyped);
   byId('chart-now').addEventListener('click', () => chooseTime(null));
   for (const chart of CHARTS) byId(chart.id).addEventListener('click', onChartClicked);

@@ -386,7 +386,7 @@ function drawHistory() {
     element.children[0].title = stamp(change.at);
     setTone(element.children[1], changeTone(change, alerts));
     setText(element.children[1], textOf(change.state));
-    setText(element.children[2], `${headlineOf(change)}: ${textOf(change.message)}`);
+    setText(element.children[2], `${change.state === 'event' ? textOf(change.subject) : headlineOf(change)}: ${textOf(change.message)}`);
   });
 }
 
@@ -481,11 +481,13 @@ async function fetchJson(path) {
 }
 
 async function fetchHistory() {
-  const wanted = JSON.stringify(listOf(state.alerts).map((alert) => [alert.key, alert.state, alert.fired_at, alert.resolved_at]));
+  const minute = Math.floor(Date.now() / 60000); // a boot changes no alert
+  const wanted = minute + JSON.stringify(listOf(state.alerts).map((alert) => [alert.key, alert.state, alert.fired_at, alert.resolved_at]));
   if (wanted === historyOf) return;
   historyOf = wanted;
   try {
-    alertChanges = listOf((await fetchJson('api/v1/history')).history);
+    const answer = await fetchJson('api/v1/history');
+    alertChanges = [...listOf(answer.history), ...listOf(answer.events)].sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
     drawAlerts(nodeRows());
   } catch {
     historyOf = null;

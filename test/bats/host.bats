@@ -38,8 +38,12 @@ disks() {
     echo '90000.00 1.00' >"$root/proc/uptime"
     echo 'oom_kill 7' >"$root/proc/vmstat"
     printf '#!/bin/sh\ncat "%s"\n' "$root/units" >"$root/bin/systemctl"
-    chmod +x "$root/bin/systemctl"
-    touch "$root/units"
+    printf '#!/bin/sh\ncat "%s"\n' "$root/journal" >"$root/bin/journalctl"
+    chmod +x "$root"/bin/*
+    touch "$root"/{units,journal}
+    mkdir "$root/proc/7"
+    echo 0::/system.slice/db.service >"$root/proc/7/cgroup"
+    echo "9 $((500000000 / $(getconf PAGESIZE) + 7)) 7" >"$root/proc/7/statm"
     # shellcheck disable=SC2016 # the inner shell expands it
     start_daemon checks env "PATH=$root/bin:$PATH" sh -c 'exec cx-health run-checks <"$0"' "$root"
     wait_until 20 test -s "$results/results.json"
@@ -51,6 +55,7 @@ disks() {
     printf '%s\n' '/dev/sda2 /srv/my\040data ext4 defaults 0 2' '/dev/sdb /gone ext4 defaults' >"$root/etc/fstab"
     echo 'oom_kill 8' >"$root/proc/vmstat"
     printf '%s loaded failed failed Text\n' dump.service fwupd.service >"$root/units"
+    jq -nc '{_PID: "1", UNIT: "db.service", MESSAGE_ID: "fe6faa94e7774663a0da52717891d8ef", __REALTIME_TIMESTAMP: "\(now | floor)000000"}' >"$root/journal"
     look
     run jq -c 'del(.pid)' "$results/results.json"
     validate_schema cx-health-run-checks
@@ -61,13 +66,21 @@ disks() {
         '[["filesystem_readonly","critical","/srv/my data"],["filesystem_mounted","warning","/gone"],["failed_units","warning","dump.service"],["memory_kills","warning","memory"]]'
     assert_json 'any(.checks[]; .name == "clock")' false
     validate_schema cx-health
+    run --separate-stderr cx-health node
+    assert_json '.checks[] | select(.name == "memory_usage").message | endswith("(most is used by db.service 500 MB)")' true
+    write_policies ''
+    start_watch
+    wait_until 20 alert_is out_of_memory firing
+    run --separate-stderr cx-health alerts --history 1h
+    assert_json '.events[].message' 'a process of db.service was killed for lack of memory'
+    validate_schema cx-health-alerts
 
     answers "$(all_say '.expects_host_checks = true')"
     run -1 --separate-stderr cx-health node
     assert_json '.checks[] | select(.host) | .name, .status' $'host_watch\nwarning'
 }
 
-@test "a disk that fills up at once makes one message; cx's own disk makes one, too, by its earlier name" {
+@test "a disk that fills up at once makes one message; cx's own disk makes one, too" {
     write_policies '  critical: [{name: filesystem_full, condition: filesystem_space > 95%, action: page}]
   warning: [{name: filesystem_filling, condition: filesystem_space > 80%, action: page},
     {name: disk_space_low, condition: disk_usage > 80%, action: page}]'
@@ -79,8 +92,9 @@ disks() {
     assert_json '.alerts[] | .name, .message' $'filesystem_full\n/logs is 100% full (1.0 kB left)'
 
     answers "$(all_say "$(disks 82 100)")"
-    wait_until 20 paged $'firing filesystem_full node-1\nfiring disk_space_low node-1'
-    assert_equal "$(alert_state filesystem_filling)" ''
+    wait_until 20 paged $'firing filesystem_full node-1\nfiring filesystem_filling node-1'
+    run --separate-stderr cx-health alerts
+    assert_json '.alerts[] | select(.name == "disk_space_low") | .state, .inhibited_by' $'firing\nfilesystem_filling'
 }
 
 @test "a check that is switched off raises no installed alert" {

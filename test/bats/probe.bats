@@ -152,7 +152,7 @@ END
         openssl req -config /dev/null -x509 -newkey ed25519 -nodes -keyout "$1.key" -out "$1.crt" -subj "/CN=$1" -days "${@:2}" 2>/dev/null
     }
     issue root 900 -addext basicConstraints=critical,CA:TRUE
-    issue middle 3 -CA root.crt -CAkey root.key -addext basicConstraints=critical,CA:TRUE
+    issue middle 6 -CA root.crt -CAkey root.key -addext basicConstraints=critical,CA:TRUE
     issue leaf 80 -CA middle.crt -CAkey middle.key -addext "subjectAltName=IP:$host"
     install -D root.crt trusted/ca-certificates.crt
     local address=$host:$((port + 2))
@@ -161,5 +161,5 @@ END
 
     # shellcheck disable=SC2016 # the inner shell expands it
     run -1 unshare -m sh -c 'mount --bind trusted /etc/ssl/certs && exec cx-health probe "$0"' "https://$address/"
-    assert_output --partial 'certificate ends in 2 days'
+    assert_output --partial 'certificate ends in 5 days'
 }

@@ -185,7 +185,10 @@ jobs_say() {
     run --separate-stderr cx-health test-action heartbeat
     assert_error unavailable
 
-    rm "$RECEIVED/status"
+    mv "$RECEIVED"/{status,unknown}
+    run --separate-stderr cx-health test-action heartbeat
+    assert_error unavailable
+    rm "$RECEIVED/unknown"
     run -0 --separate-stderr cx-health test-action heartbeat
     validate_schema cx-health-test-action
     wait_until 30 grep -q '"heartbeat_failed".*"resolved"' "$BATS_TEST_TMPDIR/watch.log"

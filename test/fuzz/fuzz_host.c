@@ -5,6 +5,7 @@
 #include "health/host/backlog.h"
 #include "health/host/mounts.h"
 #include "health/host/texts.h"
+#include "health/host/unit_ends.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -18,6 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_decref(host_parse_raids(text));
     json_decref(host_parse_pressure(text));
     json_decref(host_parse_failed_units(text, NULL, true));
+    json_decref(host_parse_unit_ends(text, 0));
     host_count_kills(&kills, text, 0);
     host_is_replaced_code(text);
     backlog_read_packages(&log, text);

@@ -83,7 +83,8 @@ static void a_later_line_in_a_log_does_not_replace_what_a_receiver_got(void **st
     assert_string_equal(told(&scene, 10), "");
 }
 
-static void an_installed_critical_alert_is_repeated_after_four_hours(void **state)
+static void critical_alerts_are_repeated_after_four_hours_and_warnings_together_each_day(
+    void **state)
 {
     CX_AUTO(scene_close) struct scene scene;
     CX_AUTO(cx_json_free) json_t *policy = NULL;
@@ -102,6 +103,14 @@ static void an_installed_critical_alert_is_repeated_after_four_hours(void **stat
                         "high_error_rate/node-2/firing disk_space_low/node-2/firing");
     assert_string_equal(told(&scene, 4 * 3600 - 1), "");
     assert_string_equal(told(&scene, 4 * 3600), "high_error_rate/node-2/firing");
+    look(&scene, "disk_usage", "node-3", 90, 5 * 3600);
+    assert_string_equal(told(&scene, 5 * 3600), "disk_space_low/node-3/firing");
+    for (int64_t day_s = 86400; day_s <= 2 * 86400; day_s += 86400) {
+        assert_string_equal(told(&scene, day_s - 1), "high_error_rate/node-2/firing");
+        assert_string_equal(told(&scene, day_s),
+                            "disk_space_low/node-2/firing disk_space_low/node-3/firing");
+        assert_string_equal(told(&scene, day_s + 1), "");
+    }
 }
 
 static void the_status_names_the_hosts_that_differ(void **state)
@@ -156,7 +165,8 @@ int main(void)
         cmocka_unit_test(exactly_one_of_the_ablest_watchers_sends),
         cmocka_unit_test(each_new_receiver_hears_once_of_what_fires),
         cmocka_unit_test(a_later_line_in_a_log_does_not_replace_what_a_receiver_got),
-        cmocka_unit_test(an_installed_critical_alert_is_repeated_after_four_hours),
+        cmocka_unit_test(
+            critical_alerts_are_repeated_after_four_hours_and_warnings_together_each_day),
         cmocka_unit_test(the_status_names_the_hosts_that_differ),
     };
 

@@ -125,6 +125,8 @@ static void a_job_is_judged_by_its_runs_and_its_planned_times(void **state)
         {"it failed", HOURLY, "{}",
          RUN("12:00:00", "failed", ENDED("12:01:00") ",'exit':3,'summary':'no such table'"),
          "12:30:00", "critical", "12:00:00Z failed on one with exit status 3: no such table"},
+        {"it only warns", HOURLY_WITH("", "'severity':'warning',"), "{}",
+         RUN("12:00:00", "failed", ENDED("12:01:00")), "12:30:00", "warning", "failed on one"},
         {"it hung", HOURLY, "{}", RUN("12:00:00", "timeout", ",'summary':'step 4'"), "12:30:00",
          "critical", "(timeout) on one: step 4"},
         {"its host died", HOURLY, HOURLY, RUN("12:00:00", "running", ""), "12:00:30", "critical",

@@ -83,20 +83,23 @@ static void a_unit_is_judged_by_its_state(void **state)
         {"Id=a.service\nLoadState=loaded\nActiveState=deactivating\nSubState=stop\n", "warning",
          -1},
         {"Id=a.service\nLoadState=not-found\nActiveState=inactive\n", "critical", -1},
-        /* It ended by itself: once long ago; again and again. */
-        {"Id=a.service\nActiveState=active\nNRestarts=9\nInactiveExitTimestampMonotonic=5000000\n",
-         "ok", 95000},
+        /* It ends by design; it is in a crash loop; a person has restarted it since. */
         {"Id=a.service\nActiveState=active\nNRestarts=9\nInactiveExitTimestampMonotonic=90000000\n",
+         "ok", 10000},
+        {"Id=loop.service\nActiveState=active\nNRestarts=9\nInactiveExitTimestampMonotonic="
+         "5000000\n",
          "critical", -1},
-        {"Id=a.service\nActiveState=active\nNRestarts=1\nInactiveExitTimestampMonotonic=90000000\n",
+        {"Id=loop.service\nActiveState=active\nNRestarts=0\nInactiveExitTimestampMonotonic="
+         "90000000\n",
          "ok", 10000},
         {"", "critical", -1},
     };
+    CX_AUTO(cx_json_free) json_t *loops = json_pack("[s]", "loop.service");
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
         CX_AUTO(cx_json_free)
-        json_t *outcome = service_unit_outcome(rows[i].properties, 100000, 60000);
+        json_t *outcome = service_unit_outcome(rows[i].properties, loops, 100000, 60000);
 
         if (strcmp(cx_json_text_or_empty(outcome, "status"), rows[i].health) != 0 ||
             json_integer_value(json_object_get(outcome, "running_ms")) != rows[i].running_ms)
@@ -142,7 +145,7 @@ static void a_job_is_as_healthy_as_its_last_run(void **state)
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
         CX_AUTO(cx_json_free)
-        json_t *outcome = service_unit_outcome(rows[i].properties, 100000, 60000);
+        json_t *outcome = service_unit_outcome(rows[i].properties, NULL, 100000, 60000);
 
         if (strcmp(cx_json_text_or_empty(outcome, "status"), rows[i].health) != 0 ||
             strcmp(cx_json_text_or_empty(outcome, "job"), rows[i].job) != 0)

@@ -75,7 +75,7 @@ static const char *summarize(struct scene *scene)
 {
     cx_buffer_free(&scene->out);
     summary_write(&(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts,
-                                   NOW_MS, NULL, NULL},
+                                   NOW_MS, NULL, NULL, NULL},
                   &scene->out);
     return (const char *)scene->out.data;
 }
@@ -276,7 +276,7 @@ static void assert_advice(struct scene *scene, const char *expected)
 {
     CX_AUTO(cx_json_free)
     json_t *advice = summary_advice(&(summary_facts){scene->checks, scene->cluster, scene->nodes,
-                                                     scene->alerts, NOW_MS, NULL, NULL});
+                                                     scene->alerts, NOW_MS, NULL, NULL, NULL});
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     json_t *entry;
     size_t at;

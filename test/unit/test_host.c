@@ -10,6 +10,7 @@
 #include "health/host/forecast.h"
 #include "health/host/mounts.h"
 #include "health/host/texts.h"
+#include "health/host/unit_ends.h"
 
 #define NOW "2027-06-20T12:00:00Z"
 
@@ -228,6 +229,63 @@ static void a_failed_unit_is_named_unless_another_check_has_it(void **state)
                     "failed_units warning: sys-kernel-debug.mount has failed; dump.service has");
 }
 
+/* What journalctl prints for `count` runs of a.service, `every` seconds apart. The last restart was `ago` seconds before the time
+ * 10,000. Each run ends with these fields; NULL: with status 0. Caller owns. */
+static char *make_journal(const char *writer, const char *end, int count, int every, int ago)
+{
+    cx_buffer text = {0};
+
+    for (int at = 10000 - ago; count-- > 0; at -= every) {
+        const char *const entries[] = {"'MESSAGE_ID':'5eb03494b6584870a536b337290809b3'", end};
+
+        for (size_t i = 0; i < CX_COUNT(entries) && entries[i] != NULL; i++)
+            cx_buffer_addf(&text, "{%s,%s,'__REALTIME_TIMESTAMP':'%d000000'}\n", writer, entries[i],
+                           at);
+    }
+    for (char *at = (char *)text.data; (at = strchr(at, '\'')) != NULL;)
+        *at = '"';
+    return cx_buffer_take_text(&text);
+}
+
+static void only_bad_ends_that_follow_each_other_closely_are_a_crash_loop(void **state)
+{
+    static const char by_system[] = "'_PID':'1','UNIT':'a.service'";
+    static const char crash[] =
+        "'MESSAGE_ID':'d9b373ed55a64feb8242e02dbe79a49c','UNIT_RESULT':'exit-code'";
+    static const struct {
+        const char *writer, *end;
+        int count, every, ago;
+        const char *loops;
+    } rows[] = {
+        {by_system, crash, 3, 6, 2, "['a.service']"},
+        {by_system, crash, 2, 6, 2, "[]"},
+        {by_system, crash, 50, 6, 31, "[]"},
+        {by_system, crash, 3, 200, 199, "['a.service']"},
+        {by_system, crash, 9, 301, 2, "[]"},
+        {by_system, NULL, 9, 6, 2, "[]"},
+        {by_system, "'MESSAGE_ID':'d9b373ed55a64feb8242e02dbe79a49c','UNIT_RESULT':'timeout'", 9,
+         60, 2, "[]"},
+        {by_system, "'MESSAGE_ID':'be02cf6855d2428ba40df7e9d022f03d','JOB_RESULT':'failed'", 3, 90,
+         2, "['a.service']"},
+        {"'_PID':'7','UNIT':'a.service'", crash, 3, 6, 2, "[]"},
+        {"'_SYSTEMD_UNIT':'user@7.service','USER_UNIT':'a.service'", crash, 3, 6, 2,
+         "['user@7.service/a.service']"},
+        {"'_SYSTEMD_UNIT':'user@7.service','USER_UNIT':'`reboot`'", crash, 3, 6, 2, "[]"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_free)
+        char *text =
+            make_journal(rows[i].writer, rows[i].end, rows[i].count, rows[i].every, rows[i].ago);
+        CX_AUTO(cx_json_free) json_t *ends = host_parse_unit_ends(text, 10000 * 1000);
+
+        assert_json(json_incref(json_object_get(ends, "crash_loops")), rows[i].loops);
+    }
+    assert_findings("crash_loops", parse("['web.service','a.service']"),
+                    "failed_units warning: a.service keeps ending");
+}
+
 static void a_clock_without_a_time_daemon_warns(void **state)
 {
     (void)state;
@@ -285,6 +343,7 @@ int main(void)
         cmocka_unit_test(pressure_counts_when_all_processes_wait),
         cmocka_unit_test(a_raid_that_lacks_a_disk_is_named_and_one_that_is_checked_is_not),
         cmocka_unit_test(a_failed_unit_is_named_unless_another_check_has_it),
+        cmocka_unit_test(only_bad_ends_that_follow_each_other_closely_are_a_crash_loop),
         cmocka_unit_test(a_clock_without_a_time_daemon_warns),
         cmocka_unit_test(updates_warn_after_days_unless_the_policy_leaves_them_out),
         cmocka_unit_test(only_installed_code_of_a_service_is_stale),

@@ -163,9 +163,54 @@ static void a_node_that_does_not_answer_is_unknown(void **state)
     assert_string_equal(cx_json_text_or_empty(check, "status"), "unknown");
 }
 
+static void what_has_failed_for_a_day_pages(void **state)
+{
+    static const struct {
+        const char *change, *second_change, *part;
+    } rows[] = {
+        {FACTS("'storage_error':'refused'"), "{}", ""},
+        {FACTS("'storage_error':'refused'"), COPY("'at':'2027-06-19T11:00:00Z'"), "the node"},
+        {COPY("'at':" DAYS_AGO_2), "{'services':{'host':{'watched_seconds':60}}}", ""},
+        {COPY("'at':" DAYS_AGO_2), "{'services':{'host':{'watched_seconds':4000}}}", "the node"},
+        {COPY("'at':" DAYS_AGO_2),
+         "{'backup':{'period_seconds':604800},'recovery':{'storage_error':'x'}}", ""},
+        {SERVICE(PATHS, "'since':" DAYS_AGO_2), "{'services':{'host':{'watched_seconds':4000}}}",
+         ""},
+        {SERVICE(PATHS, "'since':" DAYS_AGO_2 ",'failure':'no dump'"), "{}", "shop"},
+        {FACTS("'drill':{'ok':false,'failed_since':" RECENT "}"), "{}", ""},
+        {FACTS("'drill':{'ok':false,'failed_since':" DAYS_AGO_2 "}"), "{}", "the drill"},
+        {FACTS("'unsaved':{'at':" DAYS_AGO_2 ",'items':[{'path':'/srv'}]}"), "{}", ""},
+    };
+    cx_health_policy policy;
+    int64_t now_ms;
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_time_parse(NOW, &now_ms, &err));
+    assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free)
+        json_t *node = parse(healthy), *first = parse(rows[i].change),
+               *second = parse(rows[i].second_change), *checks = json_array();
+
+        json_object_update_recursive(node, first);
+        json_object_update_recursive(node, second);
+        cx_health_check_backup_lapse(&policy, &(cx_health_node){.node_id = "one", .node = node},
+                                     now_ms, checks);
+
+        const json_t *check = json_array_get(checks, 0);
+
+        if (!cx_json_has_text(check, "status", rows[i].part[0] != '\0' ? "critical" : "ok") ||
+            (rows[i].part[0] != '\0' &&
+             !cx_json_list_has(json_object_get(check, "parts"), rows[i].part)))
+            fail_msg("row %zu: %s", i, cx_json_line(checks));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(what_has_failed_for_a_day_pages),
         cmocka_unit_test(every_reason_is_named_and_only_a_host_without_one_is_ok),
         cmocka_unit_test(a_node_that_does_not_answer_is_unknown),
     };

@@ -10,7 +10,7 @@
  *
  * What follows from another alert is inhibited, that is, kept and not told: from a split that one
  * side sees, all that is down on the other; from a node that is down (or about to be), its own
- * figures and the cluster's complaint about it. When the cause is over, what followed stays quiet
+ * figures and the cluster's complaint about it; from a full disk, what cx can't do without it. When the cause is over, what followed stays quiet
  * until it has been looked at again. A failing check of a service follows from the host that runs it, and from the host
  * that it is aimed at, while that host is lost or silenced, and until the check has run again after that.
  *
@@ -186,6 +186,7 @@ typedef struct cx_alerts {
     /* Set by the caller: since when it holds its notifications; 0: it does not. An alert that has fired since then
      * keeps firing, so that it is not lost. */
     int64_t held_since_ms;
+    int64_t digest_ms; /* within cx_alerts_tell: when the daily reminder of the warnings is due */
     json_t *hosts, *probes; /* what cx_alerts_see_hosts has learnt */
     cx_alert_poll poll;
 } cx_alerts;

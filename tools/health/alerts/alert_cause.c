@@ -87,9 +87,14 @@ static bool is_hidden_elsewhere(const cx_alerts *alerts, const cx_alert *cause,
            (notice == NULL || !notice->firing);
 }
 
-static void find_cause(const cx_alerts *alerts, const cx_alert_rules *rules, cx_alert *alert)
+static void find_cause(const cx_alerts *alerts, const cx_alert_rules *rules, cx_alert *alert,
+                       int64_t wall_ms)
 {
-    alert->inhibited_by[0] = alert->cause_subject[0] = '\0';
+    const cx_alert *disk = cx_alerts_find_full_disk(
+        alerts, rules, cx_alert_rule_find(rules, alert->name), alert->subject, wall_ms);
+
+    cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, disk != NULL ? disk->name : "");
+    alert->cause_subject[0] = '\0';
     for (size_t i = 0; i < alerts->count && alert->inhibited_by[0] == '\0'; i++) {
         const cx_alert *cause = alerts->items[i];
 
@@ -187,7 +192,7 @@ void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_sil
         if (alerts->items[i]->failures != NULL)
             continue;
         describe_hosts(alerts, cx_alert_rule_find(rules, alerts->items[i]->name), alerts->items[i]);
-        find_cause(alerts, rules, alerts->items[i]);
+        find_cause(alerts, rules, alerts->items[i], wall_ms);
         if (alerts->items[i]->inhibited_by[0] == '\0')
             wait_for_cause(alerts, rules, alerts->items[i]);
     }

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "alert_private.h"
+#include "policy/checks.h"
 
 struct folding {
     const cx_alerts *alerts;
+    const cx_alert_rules *rules;
     const cx_alert_rule *node_rule; /* NULL: no alert reports a lost host */
     const cx_silence *silences;
     size_t count;
@@ -61,25 +63,34 @@ static const char *find_reason(const struct folding *folding, const cx_alert *al
     return NULL;
 }
 
-/* Notes the cause in the alert, unless it has one. Returns the host that the failure follows from; NULL: none. */
-static const char *fold_failure(const struct folding *folding, cx_alert *alert,
-                                const json_t *failure)
+/* Notes the cause in the alert, unless it has one. Returns node_id. */
+static const char *note_cause(cx_alert *alert, const char *reason, const char *node_id)
+{
+    if (alert->inhibited_by[0] == '\0') {
+        cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, reason);
+        cx_alert_copy(alert->cause_subject, sizeof alert->cause_subject, node_id);
+    }
+    return node_id;
+}
+
+/* Returns the host that the failure follows from; NULL: none. A full disk hides only jobs and backups: an outage is news. */
+static const char *fold_failure(const struct folding *folding, const cx_alert_rule *rule,
+                                cx_alert *alert, const json_t *failure)
 {
     static const char *const keys[] = {"target", "node_id"};
+    bool is_backup = cx_check_named(rule->condition.name) == CX_CHECK_SERVICE_BACKUP;
+    const char *worker = cx_json_text_or_empty(failure, is_backup ? "node_id" : "job_host");
+    const cx_alert *disk =
+        cx_alerts_find_full_disk(folding->alerts, folding->rules, rule, worker, folding->wall_ms);
 
     for (size_t i = 0; i < CX_COUNT(keys); i++) {
         const char *node_id = cx_json_text_or_empty(failure, keys[i]);
         const char *reason = find_reason(folding, alert, failure, node_id);
 
-        if (reason == NULL)
-            continue;
-        if (alert->inhibited_by[0] == '\0') {
-            cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, reason);
-            cx_alert_copy(alert->cause_subject, sizeof alert->cause_subject, node_id);
-        }
-        return node_id;
+        if (reason != NULL)
+            return note_cause(alert, reason, node_id);
     }
-    return NULL;
+    return disk != NULL ? note_cause(alert, disk->name, worker) : NULL;
 }
 
 static void fold_alert(const struct folding *folding, const cx_alert_rule *rule, cx_alert *alert)
@@ -91,7 +102,7 @@ static void fold_alert(const struct folding *folding, const cx_alert_rule *rule,
 
     alert->inhibited_by[0] = alert->cause_subject[0] = '\0';
     json_array_foreach (alert->failures, at, failure) {
-        const char *host = fold_failure(folding, alert, failure);
+        const char *host = fold_failure(folding, rule, alert, failure);
         bool is_folded = host != NULL;
         bool holds = cx_alert_fold_part(
             folding->alerts, alert, cx_json_text_or_empty(failure, "part"), host, folding->wall_ms);
@@ -122,8 +133,8 @@ const cx_silence *cx_silence_of_host(const cx_silence *silences, size_t count, c
 void cx_alerts_fold(cx_alerts *alerts, const cx_alert_rules *rules, const cx_silence *silences,
                     size_t count, int64_t wall_ms)
 {
-    const struct folding folding = {alerts, cx_alert_rule_about(rules, CX_ALERT_OF_NODE), silences,
-                                    count, wall_ms};
+    const struct folding folding = {alerts,   rules, cx_alert_rule_about(rules, CX_ALERT_OF_NODE),
+                                    silences, count, wall_ms};
 
     note_quiet_hosts(&folding);
     for (size_t i = 0; i < alerts->count; i++) {

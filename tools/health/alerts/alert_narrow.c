@@ -19,24 +19,6 @@ static bool is_paged(const cx_alert_rules *rules, const char *check_name, double
     return false;
 }
 
-/* Whether an alert about cx's own directories fires for the same disk, and goes to the same receivers. Those alerts come
- * first, because receivers of earlier releases know their names. */
-static bool is_covered(const cx_alert_rules *rules, const cx_alert_rule *rule,
-                       const json_t *finding)
-{
-    for (size_t i = 0; i < rules->count; i++) {
-        const cx_alert_rule *other = &rules->items[i];
-        const json_t *value =
-            json_object_get(json_object_get(finding, "own"), other->condition.name);
-
-        if (value != NULL && json_equal(other->actions, rule->actions) &&
-            (is_critical(other) || !is_critical(rule)) && other->condition.compare != CX_BARE &&
-            cx_condition_holds(&other->condition, json_number_value(value), 0))
-            return true;
-    }
-    return false;
-}
-
 /* An all-clear gives the figures of the parts that had failed, not those of the worst other part. */
 static void describe_recovered(const cx_alert *alert, json_t *check)
 {
@@ -74,8 +56,7 @@ static void narrow_findings(const cx_alert *alert, const cx_alert_rules *rules,
         if (!cx_condition_holds(&rule->condition, value, 0))
             continue;
         /* What was sent stays: its end would read as good news. */
-        if ((is_covered(rules, rule, finding) ||
-             (!is_critical(rule) && is_paged(rules, rule->condition.name, value))) &&
+        if (!is_critical(rule) && is_paged(rules, rule->condition.name, value) &&
             !(is_firing &&
               json_is_true(json_object_get(json_object_get(alert->parts, part), "holds")))) {
             has_paged_part = true;

@@ -108,6 +108,7 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
             note_relations(check, name, part);
         }
         json_object_set_new(part, "seen_ms", json_integer(wall_ms));
+        cx_alert_note_own_disk(check, name, wall_ms, part);
         if (holds(part) || wall_ms - cx_json_int_or_zero(part, "since_ms") < rule->duration_ms)
             continue;
         if (is_implied(alert, name, NULL))

@@ -37,6 +37,13 @@ void cx_alerts_list_missed(const cx_alerts *alerts, cx_list *missed);
 bool cx_alerts_lacks_results(const cx_alerts *alerts, const char *service, const char *node_id);
 /* The services of these hosts, and of a lost host also those that are checked there from elsewhere. New reference. */
 json_t *cx_alerts_affected(const cx_alerts *alerts, const cx_list *node_ids);
+/* alert_disk.c. Marks a part of a check of file systems if cx's own directories are there. */
+void cx_alert_note_own_disk(const json_t *check, const char *name, int64_t wall_ms, json_t *part);
+/* The alert about a file system of this host that an alert of `rule` follows from; NULL: none. disk_usage follows from it.
+ * While cx can't write there, so do the host's warnings, and the checks of services that the caller asks about. */
+const cx_alert *cx_alerts_find_full_disk(const cx_alerts *alerts, const cx_alert_rules *rules,
+                                         const cx_alert_rule *rule, const char *node_id,
+                                         int64_t wall_ms);
 /* alert_fold.c. Sets the cause of each alert that has failures. */
 void cx_alerts_fold(cx_alerts *alerts, const cx_alert_rules *rules, const cx_silence *silences,
                     size_t count, int64_t wall_ms);

@@ -1,4 +1,5 @@
 /* Which notices are sent: news, reminders, all-clears, and what other watchers have sent. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -6,6 +7,8 @@
 #include "base/map.h"
 #include "base/time.h"
 #include "health/checks/check.h"
+
+enum { DAY_MS = 86400 * 1000 };
 
 char *cx_alert_runbook(const cx_alert_rule *rule, const char *subject)
 {
@@ -87,6 +90,38 @@ static enum telling telling_of_news(const cx_alerts *alerts, const cx_alert_rule
     return notice->audience == CX_ALERT_TO_LOG ? TELL_FIRING : TELL_MISSED;
 }
 
+static bool is_daily_warning(const cx_alert_rule *rule)
+{
+    return rule != NULL && rule->repeat_ms == DAY_MS && strcmp(rule->severity, "critical") != 0;
+}
+
+/* When the first reminder of a warning falls due; INT64_MAX: none will. It takes all other warnings along, so from then on
+ * they make one message a day. */
+static int64_t find_digest_ms(const cx_alerts *alerts, const cx_alert_rules *rules)
+{
+    int64_t due_ms = INT64_MAX;
+
+    for (size_t i = 0; i < alerts->count; i++) {
+        const cx_alert *alert = alerts->items[i];
+        const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
+
+        if (notice != NULL && notice->firing && notice->at_ms + DAY_MS < due_ms &&
+            alert->state == CX_ALERT_FIRING && alert->clears == 0 && alert->silence_id[0] == '\0' &&
+            alert->inhibited_by[0] == '\0' &&
+            is_daily_warning(cx_alert_rule_find(rules, alert->name)))
+            due_ms = notice->at_ms + DAY_MS;
+    }
+    return due_ms;
+}
+
+static bool is_reminder_due(const cx_alerts *alerts, const cx_alert_rule *rule,
+                            const cx_alert_notice *notice, int64_t wall_ms)
+{
+    if (is_daily_warning(rule))
+        return notice->at_ms < alerts->digest_ms && alerts->digest_ms <= wall_ms;
+    return rule->repeat_ms > 0 && wall_ms - notice->at_ms >= rule->repeat_ms;
+}
+
 /* What a firing alert needs. */
 static enum telling telling_of_firing(const cx_alerts *alerts, const cx_alert_rules *rules,
                                       cx_alert *alert, const cx_alert_rule *rule,
@@ -114,8 +149,7 @@ static enum telling telling_of_firing(const cx_alerts *alerts, const cx_alert_ru
         return news;
     /* When a silence ends while the alert still fires, it is reported again, so that nobody
      * believes that it is over. */
-    if ((alert->muted && alert->clears == 0) ||
-        (rule->repeat_ms > 0 && wall_ms - notice->at_ms >= rule->repeat_ms && alert->clears == 0) ||
+    if ((alert->clears == 0 && (alert->muted || is_reminder_due(alerts, rule, notice, wall_ms))) ||
         (notice->given_up && wall_ms - notice->at_ms >= CX_ALERT_AGAIN_MS))
         return TELL_AGAIN;
     return news;
@@ -174,12 +208,26 @@ static enum telling telling_of(const cx_alerts *alerts, const cx_alert_rules *ru
     return TELL_NOTHING;
 }
 
+/* People paste the command, and the id comes from another host. */
+static bool is_run_id(const char *id)
+{
+    return isalnum((unsigned char)id[0]) &&
+           id[strspn(id, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")] ==
+               '\0';
+}
+
 /* No runbook can repair a host that was declared lost. Caller owns. */
 static char *choose_command(const cx_alerts *alerts, const cx_alert *alert,
                             const cx_alert_rule *rule)
 {
     const json_t *host = json_object_get(alerts->hosts, alert->subject);
+    const char *run_id = cx_json_text_or_empty(json_array_get(alert->failures, 0), "run_id");
 
+    /* The installed runbooks know no more of a job than its run does. */
+    if (json_array_size(alert->failures) == 1 && is_run_id(run_id) && rule != NULL &&
+        (strcmp(rule->runbook, cx_checks[CX_CHECK_SERVICE_CRITICAL].command) == 0 ||
+         strcmp(rule->runbook, cx_checks[CX_CHECK_SERVICE_WARNING].command) == 0))
+        return cx_format("caxton runs show %s", run_id);
     if (rule != NULL && rule->about == CX_ALERT_OF_NODE &&
         (json_is_true(json_object_get(host, "awaits_recovery")) ||
          json_is_true(json_object_get(host, "is_recovering"))))
@@ -318,6 +366,7 @@ void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_lis
     static const cx_alert_about order[] = {CX_ALERT_OF_SPLIT, CX_ALERT_OF_NODE, CX_ALERT_OF_SERVICE,
                                            CX_ALERT_OF_WATCHER, CX_ALERT_OF_CHECK};
 
+    alerts->digest_ms = find_digest_ms(alerts, rules);
     for (size_t pass = 0; pass < CX_COUNT(order); pass++)
         for (size_t i = 0; i < alerts->count; i++)
             if (cx_alert_about_of(rules, alerts->items[i]) == order[pass])

@@ -6,6 +6,7 @@
 #include "base/time.h"
 #include "config/recovery.h"
 #include "failed_messages.h"
+#include "host_checks.h"
 #include "judge.h"
 #include "timer_checks.h"
 
@@ -86,6 +87,14 @@ static char *name_fullest(const json_t *node)
     return fullest == NULL ? NULL
                            : cx_format("%s of %s", cx_json_text_or_empty(fullest, "full_by"),
                                        cx_json_text_or_empty(fullest, "path"));
+}
+
+/* What uses that which the check measures; NULL: not known. Caller owns. */
+static char *name_users(const json_t *node, cx_check_kind kind)
+{
+    if (kind == CX_CHECK_CPU || kind == CX_CHECK_MEMORY)
+        return cx_health_name_busiest(node, kind);
+    return kind == CX_CHECK_DISK ? name_fullest(node) : NULL;
 }
 
 /* Folders that the node can't write to: it stores no message, or starts no agent, or logs nothing. */
@@ -174,8 +183,7 @@ void cx_health_check_node(const cx_health_policy *policy, const cx_health_node *
 
     cx_health_check_reachable(node, "node", checks);
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(cx_free)
-        char *detail = rows[i].kind == CX_CHECK_DISK ? name_fullest(node->node) : NULL;
+        CX_AUTO(cx_free) char *detail = name_users(node->node, rows[i].kind);
 
         judge_field(policy, (cx_judged){"node", node->node_id, rows[i].kind}, node,
                     get_field(node->node, rows[i].object, rows[i].key), 1, max_agents, detail,

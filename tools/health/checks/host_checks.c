@@ -123,6 +123,26 @@ static bool is_ignored(const char *patterns, const char *name)
 
 /* ---- file systems */
 
+/* The node's figure of a disk is newer than the host's. Alerts about cx's own directories must not come before their cause. */
+static json_t *with_newest_use(const host *subject, const json_t *entry)
+{
+    json_t *copy = json_copy((json_t *)entry);
+    const json_t *disk = NULL;
+    size_t i;
+
+    json_array_foreach (json_object_get(subject->node, "disks"), i, disk) {
+        const char *key =
+            cx_json_has_text(disk, "full_by", "inodes") ? "inodes_percent" : "percent";
+
+        if (json_equal(json_object_get(entry, "device_number"),
+                       json_object_get(disk, "device_number")) &&
+            json_object_get(copy, key) != NULL &&
+            number_of(disk, "used_percent") > number_of(copy, key))
+            json_object_set(copy, key, json_object_get(disk, "used_percent"));
+    }
+    return copy;
+}
+
 static json_t *list_filesystems(const host *subject)
 {
     json_t *list = json_array(), *entry;
@@ -130,7 +150,7 @@ static json_t *list_filesystems(const host *subject)
 
     json_array_foreach (json_object_get(subject->facts, "filesystems"), i, entry)
         if (!is_ignored(subject->policy->ignored_mounts, cx_json_text_or_empty(entry, "path")))
-            json_array_append(list, entry);
+            json_array_append_new(list, with_newest_use(subject, entry));
     return list;
 }
 
@@ -172,20 +192,25 @@ static double used_percent(const json_t *entry)
     return fmax(block_percent(entry), number_of(entry, "inodes_percent"));
 }
 
-static char *describe_space(const json_t *entry)
+static char *describe_bytes(double size)
 {
     static const char *const units[] = {"B", "kB", "MB", "GB", "TB"};
-    const char *path = cx_json_text_or_empty(entry, "path");
-    double left = number_of(entry, "available_bytes");
     size_t unit = 0;
+
+    for (; size >= 1000 && unit + 1 < CX_COUNT(units); unit++)
+        size /= 1000;
+    return cx_format("%.*f %s", unit > 0 && size < 10, size, units[unit]);
+}
+
+static char *describe_space(const json_t *entry)
+{
+    const char *path = cx_json_text_or_empty(entry, "path");
+    CX_AUTO(cx_free) char *left = describe_bytes(number_of(entry, "available_bytes"));
 
     if (number_of(entry, "inodes_percent") > block_percent(entry))
         return cx_format("%s has used %.0f%% of its inodes", path,
                          number_of(entry, "inodes_percent"));
-    for (; left >= 1000 && unit + 1 < CX_COUNT(units); unit++)
-        left /= 1000;
-    return cx_format("%s is %.0f%% full (%.*f %s left)", path, number_of(entry, "percent"),
-                     unit > 0 && left < 10, left, units[unit]);
+    return cx_format("%s is %.0f%% full (%s left)", path, number_of(entry, "percent"), left);
 }
 
 static char *describe_span(double seconds)
@@ -333,6 +358,12 @@ static bool is_unit_covered(const host *subject, const char *unit)
     return fnmatch("cx-*", unit, 0) == 0 || fnmatch("caxton-*", unit, 0) == 0;
 }
 
+static bool is_unit_ours_to_name(const host *subject, const char *unit)
+{
+    return unit != NULL && !is_ignored(subject->policy->ignored_units, unit) &&
+           !is_unit_covered(subject, unit);
+}
+
 static void check_units(const host *subject)
 {
     const json_t *units = json_object_get(subject->facts, "failed_units"), *item;
@@ -342,12 +373,19 @@ static void check_units(const host *subject)
     json_array_foreach (units, i, item) {
         const char *unit = json_string_value(item);
 
-        if (unit != NULL && !is_ignored(subject->policy->ignored_units, unit) &&
-            !is_unit_covered(subject, unit))
+        if (is_unit_ours_to_name(subject, unit))
             add_part(&result, unit, CX_HEALTH_WARNING, cx_format("%s has failed", unit));
     }
     if (result.health != CX_HEALTH_OK)
         cx_buffer_add_text(&result.message, ": `systemctl status --failed` there shows why");
+    json_array_foreach (json_object_get(subject->facts, "crash_loops"), i, item) {
+        const char *unit = json_string_value(item);
+
+        if (is_unit_ours_to_name(subject, unit) && !cx_json_list_has(units, unit))
+            add_part(&result, unit, CX_HEALTH_WARNING,
+                     cx_format("%s keeps ending: `sudo journalctl -u %.*s` there shows why", unit,
+                               (int)strcspn(unit, "/"), unit));
+    }
     end_verdict(subject, &result, count_parts(&result),
                 json_is_array(units) ? "no unit has failed" : "no units are known");
 }
@@ -358,15 +396,23 @@ static void check_memory(const host *subject)
 {
     json_t *kills = json_object_get(subject->facts, "memory_kills");
     json_t *pressure = json_object_get(subject->facts, "memory_pressure_percent");
+    const json_t *killed = json_object_get(subject->facts, "killed_units");
+    const char *victim =
+        cx_json_text_or_empty(json_array_get(killed, json_array_size(killed) - 1), "unit");
+    CX_AUTO(cx_free) char *busiest = cx_health_name_busiest(subject->node, CX_CHECK_MEMORY);
     verdict result = begin_verdict(CX_CHECK_MEMORY_KILLS);
 
     result.is_inconclusive = !json_is_number(kills) || has_started_within(subject, KILLS_SECONDS);
-    if (json_number_value(kills) > 0)
-        add_part(&result, "memory", CX_HEALTH_WARNING,
-                 cx_format("the kernel has killed %.0f %s for lack of memory: `sudo journalctl -k "
-                           "-g Killed` there shows which",
-                           json_number_value(kills),
-                           json_number_value(kills) > 1 ? "processes" : "process"));
+    if (json_number_value(kills) > 0) {
+        add_part(
+            &result, "memory", CX_HEALTH_WARNING,
+            cx_format("the kernel has killed %.0f %s for lack of memory%s%s: `sudo journalctl -k "
+                      "-g Killed` there shows which",
+                      json_number_value(kills),
+                      json_number_value(kills) > 1 ? "processes" : "process",
+                      victim[0] != '\0' ? ", at last in " : "", victim));
+        cx_buffer_addf(&result.message, "%s%s", busiest[0] != '\0' ? "; " : "", busiest);
+    }
     end_verdict(subject, &result, json_is_number(kills) ? json_incref(kills) : NULL,
                 json_is_number(kills) ? "nothing was killed for lack of memory in the last hour"
                                       : "the kernel does not count kills here");
@@ -375,8 +421,8 @@ static void check_memory(const host *subject)
     result.is_inconclusive = !json_is_number(pressure);
     if (json_is_number(pressure))
         weigh_part(subject, &result, "memory", json_number_value(pressure),
-                   cx_format("all processes waited for memory in %.0f%% of the last minute",
-                             json_number_value(pressure)));
+                   cx_format("all processes waited for memory in %.0f%% of the last minute%s%s",
+                             json_number_value(pressure), busiest[0] != '\0' ? "; " : "", busiest));
     end_verdict(subject, &result, json_is_number(pressure) ? json_incref(pressure) : NULL,
                 json_is_number(pressure) ? "processes hardly wait for memory"
                                          : "the kernel does not measure memory pressure here");
@@ -470,6 +516,26 @@ static void check_watch(const host *subject, const json_t *filesystems)
 }
 
 /* ---- public */
+
+char *cx_health_name_busiest(const json_t *node, cx_check_kind kind)
+{
+    const json_t *facts = json_object_get(json_object_get(node, "services"), "host"), *each;
+    bool is_cpu = kind == CX_CHECK_CPU;
+    cx_buffer text = {0};
+    size_t at;
+
+    cx_buffer_add_text(&text, "");
+    json_array_foreach (
+        json_object_get(json_object_get(facts, "busiest"), is_cpu ? "cpu" : "memory"), at, each) {
+        CX_AUTO(cx_free)
+        char *use = is_cpu ? cx_format("%.0f%%", number_of(each, "value"))
+                           : describe_bytes(number_of(each, "value"));
+
+        cx_buffer_addf(&text, "%s%.80s %s", at == 0 ? "most is used by " : ", ",
+                       cx_json_text_or_empty(each, "unit"), use);
+    }
+    return cx_buffer_take_text(&text);
+}
 
 void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
                           int64_t wall_ms, json_t *checks)

@@ -12,3 +12,5 @@
  * cx has `own`: the values of disk_usage and disk_failures there. */
 void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
                           int64_t wall_ms, json_t *checks);
+/* Returns "most is used by a.service 80%, …" for CX_CHECK_CPU or CX_CHECK_MEMORY; "" if the host does not say. Caller owns. */
+char *cx_health_name_busiest(const json_t *node, cx_check_kind kind);

@@ -73,7 +73,7 @@ static json_t *group_by_job(const json_t *jobs)
 struct plan {
     int64_t due_ms;  /* the newest planned time that must have a run by now; 0: none */
     int64_t next_ms; /* 0: not known */
-    bool is_enabled, skips;
+    bool is_enabled, skips, only_warns;
     bool is_held; /* by a drain, on each of its hosts */
 };
 
@@ -89,6 +89,7 @@ static struct plan read_plan(const json_t *hosts, int64_t wall_ms)
 
         plan.is_enabled |= !json_is_false(json_object_get(job, "enabled"));
         plan.skips |= cx_json_has_text(job, "overlap", "skip");
+        plan.only_warns |= cx_json_has_text(job, "severity", "warning");
         plan.is_held &= cx_json_time_or_zero(job, "held_until") > wall_ms;
         json_array_foreach (json_object_get(job, "planned"), at, time) {
             int64_t ms = time_of(time);
@@ -339,10 +340,9 @@ static void add_pause(cx_buffer *text, const char *name, struct history history)
     }
 }
 
-static cx_health judge_job(const char *name, const json_t *hosts, struct history history,
-                           int64_t wall_ms, cx_buffer *text)
+static cx_health judge_job(const char *name, const json_t *hosts, struct plan plan,
+                           struct history history, int64_t wall_ms, cx_buffer *text)
 {
-    struct plan plan = read_plan(hosts, wall_ms);
     char time[CX_TIME_TEXT_SIZE];
 
     if (!plan.is_enabled) {
@@ -366,6 +366,36 @@ static cx_health judge_job(const char *name, const json_t *hosts, struct history
     return judge_runs(hosts, plan, history, wall_ms, text);
 }
 
+static json_t *check_job(const char *name, json_t *hosts, const json_t *runs, int64_t wall_ms)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    struct history history = read_history(runs, name, wall_ms);
+    struct plan plan = read_plan(hosts, wall_ms);
+    cx_health health = judge_job(name, hosts, plan, history, wall_ms, &text);
+    bool has_failed = health == CX_HEALTH_CRITICAL;
+    bool needs_run = has_failed && history.newest != NULL && cx_run_is_bad(history.newest);
+    const json_t *failure = needs_run ? history.newest : history.failure;
+    const char *first_host = json_object_iter_key(json_object_iter(hosts));
+    json_t *check = json_pack(
+        "{s:s, s:n, s:o, s:s, s:n, s:s, s:s, s:s, s:o, s:b, s:s*}", "scope", "service", "node_id",
+        "name", cx_json_text(name), "kind", "job", "value", "unit", "", "threshold", "", "status",
+        cx_health_word(has_failed && plan.only_warns ? CX_HEALTH_WARNING : health), "message",
+        cx_json_text((const char *)text.data), "advisory", true, "repeat_on",
+        needs_run ? first_host : NULL);
+
+    if (cx_request_pauses(history.pause))
+        json_object_set_new(check, "paused", json_true());
+    if (!has_failed)
+        return check;
+    if (failure != NULL && !cx_run_has_status(failure, "missed"))
+        json_object_set(check, "run_id", json_object_get(failure, "id"));
+    if (json_object_size(hosts) == 1)
+        json_object_set_new(check, "job_host", cx_json_text(first_host));
+    else if (!cx_json_has_text(failure, "node_id", ""))
+        json_object_set(check, "job_host", json_object_get(failure, "node_id"));
+    return check;
+}
+
 /* ---- public */
 
 json_t *cx_health_runs(const cx_health_node *nodes, size_t count, const cx_runs_reader *reader)
@@ -384,25 +414,8 @@ void cx_health_check_jobs(const json_t *jobs, const json_t *runs, int64_t wall_m
     const char *name;
     json_t *hosts;
 
-    json_object_foreach (grouped, name, hosts) {
-        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-        struct history history = read_history(runs, name, wall_ms);
-        cx_health health = judge_job(name, hosts, history, wall_ms, &text);
-        bool is_paused = cx_request_pauses(history.pause);
-        bool needs_run =
-            health == CX_HEALTH_CRITICAL && history.newest != NULL && cx_run_is_bad(history.newest);
-
-        json_array_append_new(
-            checks,
-            json_pack("{s:s, s:n, s:o, s:s, s:n, s:s, s:s, s:s, s:o, s:b, s:s*}", "scope",
-                      "service", "node_id", "name", cx_json_text(name), "kind", "job", "value",
-                      "unit", "", "threshold", "", "status", cx_health_word(health), "message",
-                      cx_json_text((const char *)text.data), "advisory", true, "repeat_on",
-                      needs_run ? json_object_iter_key(json_object_iter(hosts)) : NULL));
-        if (is_paused)
-            json_object_set_new(json_array_get(checks, json_array_size(checks) - 1), "paused",
-                                json_true());
-    }
+    json_object_foreach (grouped, name, hosts)
+        json_array_append_new(checks, check_job(name, hosts, runs, wall_ms));
 }
 
 bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs, int64_t wall_ms,

@@ -3,11 +3,13 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "health/timers.h"
 #include "judge.h"
 #include "service/service.h"
 #include "unsaved_data.h"
 
 enum {
+    HOUR_SECONDS = 3600,
     DAY_SECONDS = 86400,
     SLACK_SECONDS = 2 * 3600, /* in the max_age_seconds of a service */
     AHEAD_MAX_SECONDS = 3600, /* a note from further ahead would stay fresh for too long */
@@ -24,6 +26,8 @@ struct inquiry {
     json_t *reasons;   /* {PART: TEXT}, in the order in which they were found */
     json_t *backed_up; /* the services that have a backup */
     size_t recorded;   /* how many of the first reasons the check `backup` reports too */
+    const json_t *node;
+    json_t *lapses; /* {WHAT: TEXT}: what has failed for a day; NULL: not wanted */
 };
 
 /* Takes text. A reason that applies to several backups is given once, for the first. */
@@ -92,6 +96,34 @@ static const json_t *choose_copy(const struct inquiry *inquiry, const json_t *co
     return best;
 }
 
+/* A backup that does not fail may only be late because its host was off, so that gets an hour to catch up. The first one may
+ * take days. copy: the newest, or NULL. period_seconds: of the schedule, but at least a day. */
+static void judge_lapse(const struct inquiry *inquiry, const char *service, const json_t *note,
+                        const json_t *copy, int64_t period_seconds)
+{
+    const json_t *timers = json_object_get(json_object_get(inquiry->node, "timers"), "items");
+    const json_t *host = json_object_get(json_object_get(inquiry->node, "services"), "host");
+    const char *failure = cx_json_text_or_empty(service != NULL ? note : inquiry->facts,
+                                                service != NULL ? "failure" : "storage_error");
+    bool fails = failure[0] != '\0' ||
+                 (service == NULL &&
+                  cx_json_has_text(cx_timers_find(timers, "cx-backup"), "state", "failed"));
+    int64_t since_ms = copy != NULL      ? cx_json_time_or_zero(copy, "at")
+                       : service != NULL ? cx_json_time_or_zero(note, "since")
+                                         : cx_json_time_or_zero(inquiry->backup, "expected_since");
+    int64_t late_seconds = (inquiry->wall_ms - since_ms) / 1000 -
+                           (period_seconds > DAY_SECONDS ? period_seconds : DAY_SECONDS);
+    char time[CX_TIME_TEXT_SIZE];
+
+    if (since_ms != 0 && (fails ? late_seconds > HOUR_SECONDS / 2
+                                : copy != NULL && late_seconds > SLACK_SECONDS &&
+                                      cx_json_int_or_zero(host, "watched_seconds") > HOUR_SECONDS))
+        json_object_set_new(inquiry->lapses, service ?: "the node",
+                            json_sprintf("no backup of %s since %.16sZ%s%s", service ?: "the node",
+                                         cx_time_text(since_ms, time),
+                                         failure[0] != '\0' ? ": " : "", failure));
+}
+
 static bool is_for_kit(const json_t *copy, const json_t *kit)
 {
     const json_t *recipients = json_object_get(kit, "recipients");
@@ -123,6 +155,7 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
     int64_t kit_format = cx_json_int_or_zero(kit, "backup_format");
     bool is_of_cluster = json_is_true(json_object_get(kit, "of_cluster"));
 
+    judge_lapse(inquiry, service, note, copy, period);
     /* Releases before 0.3.0 have noted no copies, and `run` finds nothing due after their backup. */
     if (copies == NULL && json_is_string(last)) {
         add_reason(inquiry, "no_backup",
@@ -370,7 +403,7 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
                               wall_ms,
                               reasons,
                               backed_up,
-                              0};
+                              .node = node->node};
     bool counts =
         json_is_true(json_object_get(json_object_get(inquiry.facts, "kit"), "of_cluster"));
     CX_AUTO(cx_free) char *good_news = describe_success(inquiry.facts);
@@ -407,6 +440,44 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
     if (at < json_array_size(checks) && message.size > 0 && alerting == 0)
         json_object_set_new(json_array_get(checks, at), counts ? "excused" : "informational",
                             json_true());
+}
+
+void cx_health_check_backup_lapse(const cx_health_policy *policy, const cx_health_node *node,
+                                  int64_t wall_ms, json_t *checks)
+{
+    CX_AUTO(cx_json_free)
+    json_t *reasons = json_object(), *backed_up = json_array(), *lapses = json_object(),
+           *parts = json_array();
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    struct inquiry inquiry = {policy,
+                              json_object_get(node->node, "backup"),
+                              json_object_get(node->node, "recovery"),
+                              wall_ms,
+                              reasons,
+                              backed_up,
+                              .node = node->node,
+                              .lapses = lapses};
+    const json_t *drill = json_object_get(inquiry.facts, "drill");
+    int64_t failed_ms = cx_json_time_or_zero(drill, "failed_since");
+    const char *part;
+    json_t *text;
+
+    if (node->node == NULL)
+        return;
+    find_reasons(&inquiry, node->node);
+    if (json_object_get(reasons, "drill_failed") != NULL && failed_ms != 0 &&
+        (wall_ms - failed_ms) / 1000 > DAY_SECONDS)
+        json_object_set(lapses, "the drill", json_object_get(reasons, "drill_failed"));
+    json_object_foreach (lapses, part, text) {
+        cx_buffer_addf(&message, "%s%s", message.size > 0 ? "; " : "", json_string_value(text));
+        json_array_append_new(parts, cx_json_text(part));
+    }
+    if (message.size > 0 || json_object_get(reasons, "services_unknown") == NULL)
+        cx_judge_parts(NULL, (cx_judged){"node", node->node_id, CX_CHECK_BACKUP_LAPSE}, NULL, "",
+                       message.size > 0 ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
+                       message.size > 0 ? (const char *)message.data
+                                        : "no backup has failed for a day",
+                       parts, checks);
 }
 
 void cx_health_check_second_cluster(const cx_health_policy *policy, const cx_health_node *node,

@@ -13,6 +13,9 @@
 
 void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health_node *node,
                                  int64_t wall_ms, json_t *checks);
-/* Appends the check `second_cluster`: the one reason that pages, because it spoils every further backup. */
+/* Appends the condition `backup_lapse`. It goes by the times of the backups, so a reboot does not begin its day anew. */
+void cx_health_check_backup_lapse(const cx_health_policy *policy, const cx_health_node *node,
+                                  int64_t wall_ms, json_t *checks);
+/* Appends the check `second_cluster`: the one reason that pages at once, because it spoils every further backup. */
 void cx_health_check_second_cluster(const cx_health_policy *policy, const cx_health_node *node,
                                     json_t *checks);

@@ -202,7 +202,9 @@ static void check_heartbeat(const struct census *census, json_t *checks)
     if (census->heartbeats[CX_HEARTBEAT_FAILS] > 0) {
         cx_buffer_addf(&message, "the heartbeat fails on %s",
                        cx_json_text_or_empty(census->flags, "heartbeat"));
-        if (census->heartbeat_status != 0)
+        if (census->heartbeat_status / 100 == 2)
+            cx_buffer_add_text(&message, ": its service has no check with this URL");
+        else if (census->heartbeat_status != 0)
             cx_buffer_addf(&message, ": its service answers with status %d",
                            census->heartbeat_status);
         else

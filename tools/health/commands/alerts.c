@@ -24,7 +24,8 @@ struct alerts_options {
 static const cx_option options[] = {
     {"active", CX_FLAG(struct alerts_options, active), NULL, NULL, "leave out resolved alerts"},
     {"history", CX_DURATION(struct alerts_options, history_ms), "DUR", NULL,
-     "every change in this period, oldest first (kept for 30 days)"},
+     "every change and boot in this period, oldest first (kept for 30 days); a terminal shows "
+     "pending alerts only with --verbose"},
     {"node", CX_TEXT(struct alerts_options, node), "NODE_ID|ADDR", NULL,
      "those of this node's watcher"},
     {0},
@@ -92,6 +93,26 @@ json_t *health_list_silences(const cx_run *run, const cx_config *config)
     return json_incref(silences);
 }
 
+/* Turns the changes into what people look for: what has fired and ended, and the events among them by time. */
+static void arrange_history(json_t *changes, const json_t *events, bool has_all)
+{
+    json_t *event;
+    size_t i;
+
+    for (size_t at = json_array_size(changes); !has_all && at-- > 0;)
+        if (cx_json_has_text(json_array_get(changes, at), "state", "pending") ||
+            cx_json_has_text(json_array_get(changes, at), "state", "cleared"))
+            json_array_remove(changes, at);
+    json_array_foreach (events, i, event) {
+        size_t at = json_array_size(changes);
+
+        while (at > 0 && cx_json_time_or_zero(json_array_get(changes, at - 1), "at") >
+                             cx_json_time_or_zero(event, "at"))
+            at--;
+        json_array_insert(changes, at, event);
+    }
+}
+
 static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct alerts_options *option = parsed;
@@ -116,6 +137,10 @@ static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
                          json_object_get(report, "watched"), "evaluated_at",
                          cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox",
                          json_object_get(report, "outbox"));
+    if (option->history_ms > 0 && run->table)
+        arrange_history(list, json_object_get(report, "events"), run->verbose);
+    else
+        json_object_set(document, "events", json_object_get(report, "events"));
     if (!run->table || option->history_ms > 0)
         return cx_emit(run, document, err);
 

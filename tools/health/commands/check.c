@@ -12,6 +12,7 @@
 #include "health/checks/own_host.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
+#include "health/checks/task_warnings.h"
 #include "health/checks/timer_checks.h"
 #include "health/checks/watchers.h"
 #include "health/summary/summary.h"
@@ -248,12 +249,15 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     CX_AUTO(cx_json_free)
     json_t *silences = has_summary ? health_list_silences(run, session->config) : NULL;
     CX_AUTO(cx_free) char *kit_path = has_summary ? health_find_kit(session->config) : NULL;
+    CX_AUTO(cx_json_free)
+    json_t *warnings = has_summary ? health_list_task_warnings(session->config) : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
                            .alerts = session->alerts,
                            .silences = silences,
                            .kit_path = kit_path,
+                           .task_warnings = warnings,
                            .wall_ms = cx_wall_ms()};
 
     run->answer_no = health != CX_HEALTH_OK;
@@ -280,6 +284,8 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
         json_object_set(document, "other_nodes", session->other_nodes);
     if (kit_path != NULL && !run->table)
         json_object_set_new(document, "kit_on_host", cx_json_text(kit_path));
+    if (json_array_size(warnings) > 0 && !run->table)
+        json_object_set(document, "task_warnings", warnings);
     if (silences != NULL && !run->table)
         json_object_set(document, "silences", silences);
     return cx_emit(run, document, err) && (!run->table || health_print_reasons(run, checks, err));

@@ -130,7 +130,7 @@ static json_t *shown_of_node(const json_t *node)
         {"agents", {"total", "max", "running", "suspended", "failed", "starting", "stopped", NULL}},
         {"messages", {"queued", "in_flight", "done", "failed", "delayed", NULL}},
         {"latency_ms", {"p50", "p99", "count", NULL}},
-        {"system", {"cpu_percent", "memory_percent", "disk_percent", NULL}},
+        {"system", {"cpu_percent", "memory_percent", "disk_percent", "fullest_percent", NULL}},
         {"certificate", {"not_after", NULL}},
         {"backup", {"last_success_at", NULL}},
         {"settings", {"version", "at", NULL}},

@@ -91,11 +91,12 @@ static void begin_job(watch_dashboard *dashboard, cx_exchange *exchange,
 
 static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
-    json_t *changes = NULL;
+    json_t *changes = NULL, *events = NULL;
 
-    if (!cx_health_store_history(store, cx_wall_ms() - HISTORY_MS, HISTORY_MAX, &changes, err))
+    if (!cx_health_store_history(store, cx_wall_ms() - HISTORY_MS, HISTORY_MAX, &changes, &events,
+                                 err))
         return false;
-    job->answer = json_pack("{s:o}", "history", changes);
+    job->answer = json_pack("{s:o, s:o}", "history", changes, "events", events);
     return true;
 }
 
@@ -118,7 +119,9 @@ static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *er
 {
     json_t *rows = NULL;
 
-    if (!watch_figures_read(store, json_string_value(job->asked), cx_wall_ms(), &rows, err))
+    if (!watch_figures_read(store, json_string_value(json_object_get(job->asked, "node")),
+                            cx_json_has_text(job->asked, "period", "month"), cx_wall_ms(), &rows,
+                            err))
         return false;
     job->answer = json_pack("{s:o}", "figures", rows);
     return true;
@@ -126,7 +129,9 @@ static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *er
 
 void watch_dashboard_figures(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    begin_job(dashboard, exchange, figures_work, cx_json_text(cx_exchange_query(exchange, "node")),
+    begin_job(dashboard, exchange, figures_work,
+              json_pack("{s:o, s:o}", "node", cx_json_text(cx_exchange_query(exchange, "node")),
+                        "period", cx_json_text(cx_exchange_query(exchange, "period"))),
               "");
 }
 

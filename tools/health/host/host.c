@@ -13,6 +13,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "busiest.h"
 #include "clock.h"
 #include "filesystems.h"
 #include "loop/pool.h"
@@ -20,6 +21,7 @@
 #include "mounts.h"
 #include "policy/policy.h"
 #include "texts.h"
+#include "unit_ends.h"
 #include "updates_watch.h"
 
 enum {
@@ -43,6 +45,7 @@ struct host_watch {
     host_clock *clock;
     updates_watch *updates;
     host_kills kills;
+    host_busiest busiest;
     int64_t reboot_due_ms; /* since when; 0: none is due */
     int64_t started_ms;
     json_t *unmounted; /* NULL: not known */
@@ -51,13 +54,14 @@ struct host_watch {
     enum { REQUEST_NONE, REQUEST_LOOKING, REQUEST_ANSWERED } request;
 
     json_t *failed_units;
-    cx_err units_error;
+    json_t *ends; /* of host_parse_unit_ends */
+    cx_err units_error, ends_error;
     struct timespec units_changed_at;
     int64_t asked_ms;
     bool is_asking;
     /* The worker's, while is_asking. */
-    cx_proc_result answer;
-    cx_err ask_error;
+    cx_proc_result answer, journal;
+    cx_err ask_error, journal_error;
 };
 
 /* ---- files of the host */
@@ -92,18 +96,28 @@ static char *read_link(const void *arg, const char *path)
 
 /* ---- units */
 
+static bool ask_program(const char *const *argv, const char *name, cx_proc_result *answer,
+                        cx_err *err)
+{
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = ASK_MS, .output_max = TEXT_MAX};
+
+    if (!cx_proc_run(&spec, answer, err))
+        return false;
+    cx_buffer_add_text(&answer->output, "");
+    return answer->status == 0 || cx_fail(err, CX_UNAVAILABLE, "`%s` %s", name,
+                                          answer->timed_out ? "does not answer" : "fails");
+}
+
 static void ask_systemd(void *arg)
 {
     static const char *const argv[] = {"systemctl", "list-units",  "--state=failed,activating",
                                        "--plain",   "--no-legend", "--full",
                                        NULL};
     host_watch *watch = arg;
-    const cx_proc_spec spec = {.argv = argv, .timeout_ms = ASK_MS, .output_max = TEXT_MAX};
 
-    watch->ask_error = (cx_err){0};
-    if (cx_proc_run(&spec, &watch->answer, &watch->ask_error) && watch->answer.status != 0)
-        cx_fail(&watch->ask_error, CX_UNAVAILABLE, "`systemctl list-units` %s",
-                watch->answer.timed_out ? "does not answer" : "fails");
+    watch->ask_error = watch->journal_error = (cx_err){0};
+    if (ask_program(argv, "systemctl list-units", &watch->answer, &watch->ask_error))
+        ask_program(host_ends_command, "journalctl", &watch->journal, &watch->journal_error);
 }
 
 static void on_answer(void *arg)
@@ -115,10 +129,15 @@ static void on_answer(void *arg)
     watch->units_error = watch->ask_error;
     if (watch->ask_error.code == CX_OK) {
         previous = watch->failed_units;
-        cx_buffer_add_text(&watch->answer.output, "");
         watch->failed_units = host_parse_failed_units((const char *)watch->answer.output.data,
                                                       previous, watch->is_container);
+        watch->ends_error = watch->journal_error;
     }
+    if (watch->ask_error.code == CX_OK && watch->ends_error.code == CX_OK) {
+        cx_json_free(&watch->ends);
+        watch->ends = host_parse_unit_ends((const char *)watch->journal.output.data, cx_wall_ms());
+    }
+    cx_proc_result_free(&watch->journal);
     cx_proc_result_free(&watch->answer);
 }
 
@@ -128,7 +147,9 @@ static void look_at_units(host_watch *watch)
     struct stat about = {0};
     bool is_busy = fstatat(watch->root_fd, "run/systemd/units", &about, 0) < 0 ||
                    memcmp(&about.st_mtim, &watch->units_changed_at, sizeof about.st_mtim) != 0 ||
-                   json_array_size(watch->failed_units) > 0 || watch->units_error.code != CX_OK;
+                   json_array_size(watch->failed_units) > 0 ||
+                   json_array_size(json_object_get(watch->ends, "crash_loops")) > 0 ||
+                   watch->units_error.code != CX_OK;
 
     if (!watch->has_systemd || watch->is_asking ||
         (watch->asked_ms != 0 &&
@@ -154,6 +175,22 @@ static void add_memory(host_watch *watch, int64_t uptime_ms, json_t *facts)
     json_object_set_new(facts, "memory_kills",
                         watch->kills.is_known ? json_integer(watch->kills.recent) : json_null());
     json_object_set_new(facts, "memory_pressure_percent", host_parse_pressure(pressure));
+}
+
+/* A container shares the boot id and the uptime of its host, so the start of the first process counts, too. */
+static void add_boot(const host_watch *watch, int64_t uptime_ms, json_t *facts)
+{
+    enum { START_FIELD = 19 }; /* after the name */
+    CX_AUTO(cx_free) char *id = read_text(watch, "proc/sys/kernel/random/boot_id");
+    CX_AUTO(cx_free) char *first = read_text(watch, "proc/1/stat");
+    CX_AUTO(cx_list_free) cx_list fields = host_split(strrchr(first, ')') ?: "", ") ");
+    long ticks = fields.count > START_FIELD ? strtol(fields.items[START_FIELD], NULL, 10) : -1;
+
+    if (ticks >= 0)
+        json_object_set_new(
+            facts, "boot",
+            json_pack("{s:o, s:I}", "id", json_sprintf("%.36s-%ld", id, ticks), "seconds",
+                      (json_int_t)(uptime_ms / 1000 - ticks / sysconf(_SC_CLK_TCK))));
 }
 
 static void add_hardware(const host_watch *watch, json_t *facts)
@@ -243,6 +280,10 @@ static json_t *gather_facts(host_watch *watch)
     json_object_set_new(facts, "unknown", list_unknown_facts(watch));
     if (watch->unmounted != NULL)
         json_object_set(facts, "unmounted", watch->unmounted);
+    json_object_update(facts, watch->ends);
+    host_busiest_look(&watch->busiest, watch->root_fd);
+    json_object_set(facts, "busiest", watch->busiest.facts);
+    add_boot(watch, uptime_ms, facts);
     add_memory(watch, uptime_ms, facts);
     add_hardware(watch, facts);
     add_reboot(watch, cx_wall_ms() - uptime_ms, facts);
@@ -251,6 +292,8 @@ static json_t *gather_facts(host_watch *watch)
         json_object_set_new(facts, "problem", json_sprintf("/%s can't be read", watch->mountinfo));
     else if (watch->units_error.code != CX_OK)
         json_object_set_new(facts, "problem", cx_json_text(watch->units_error.message));
+    else if (watch->ends_error.code != CX_OK)
+        json_object_set_new(facts, "problem", cx_json_text(watch->ends_error.message));
     return facts;
 }
 
@@ -263,6 +306,8 @@ static json_t *outline_facts(const json_t *facts)
 
     json_object_del(outline, "uptime_seconds");
     json_object_del(outline, "watched_seconds");
+    json_object_del(outline, "boot");
+    json_object_del(outline, "busiest");
     json_object_del(outline, "memory_pressure_percent");
     json_array_foreach (json_object_get(outline, "filesystems"), i, entry) {
         json_object_del(entry, "available_bytes");
@@ -401,6 +446,9 @@ void host_watch_close(host_watch **owner)
     updates_watch_close(&watch->updates);
     event_free(watch->timer);
     cx_fd_close(&watch->root_fd);
+    cx_proc_result_free(&watch->journal);
+    host_busiest_free(&watch->busiest);
+    cx_json_free(&watch->ends);
     cx_json_free(&watch->failed_units);
     cx_json_free(&watch->unmounted);
     cx_json_free(&watch->facts);

@@ -133,13 +133,35 @@ bool host_is_replaced_code(const char *line)
     return false;
 }
 
+bool host_is_unit_name(const char *name)
+{
+    size_t size =
+        strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.@\\");
+
+    return size > 0 && size < 256 && name[size] == '\0';
+}
+
+char *host_parse_unit_group(const char *groups)
+{
+    const char *line = find_line(groups, "0::") ?: "";
+    CX_AUTO(cx_free) char *path = cx_strndup(line, strcspn(line, "\n"));
+    CX_AUTO(cx_list_free) cx_list names = host_split(path, "/");
+    CX_AUTO(cx_buffer_free) cx_buffer group = {0};
+
+    for (size_t i = 0;
+         i < names.count && host_is_unit_name(names.items[i]) && names.items[i][0] != '.'; i++) {
+        cx_buffer_addf(&group, "/%s", names.items[i]);
+        if (!cx_ends_with(names.items[i], ".slice"))
+            return cx_buffer_take_text(&group);
+    }
+    return NULL;
+}
+
 char *host_parse_system_unit(const char *groups)
 {
-    CX_AUTO(cx_list_free)
-    cx_list names = host_split(strstr(groups, "0::/system.slice/") ?: "", "/\n");
+    CX_AUTO(cx_free) char *group = host_parse_unit_group(groups);
 
-    for (size_t i = 1; i < names.count; i++)
-        if (!cx_ends_with(names.items[i], ".slice"))
-            return cx_ends_with(names.items[i], ".service") ? cx_strdup(names.items[i]) : NULL;
+    if (group != NULL && cx_starts_with(group, "/system.slice/") && cx_ends_with(group, ".service"))
+        return cx_strdup(strrchr(group, '/') + 1);
     return NULL;
 }

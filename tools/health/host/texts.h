@@ -38,5 +38,9 @@ bool host_is_clock_synchronised(int64_t max_error_us);
 bool host_is_newer_kernel(const char *file, const char *release);
 /* Whether this line of /proc/PID/maps is an installed program or library that has been replaced or removed. */
 bool host_is_replaced_code(const char *line);
+/* Whether systemd would take this as the name of a unit. */
+bool host_is_unit_name(const char *name);
+/* The control group of the unit to which a process belongs, from /proc/PID/cgroup; NULL: none. Caller owns. */
+char *host_parse_unit_group(const char *groups);
 /* The service of the system to which a process belongs, from /proc/PID/cgroup; NULL: none. Caller owns. */
 char *host_parse_system_unit(const char *groups);

@@ -19,7 +19,7 @@ enum {
     ASKED_MAX_SECONDS = 3600, /* the longest pause that a receiver gets */
     /* Alertmanager ends a firing alert after this time: three refreshes may get lost. */
     ALERTMANAGER_ENDS_MS = 4 * 60 * 1000,
-    NTFY_GROUP_MAX = 4, /* so many fit into one of its messages */
+    NTFY_GROUP_MAX = 20, /* so many headlines fit into one of its messages, beside a whole notice */
 };
 
 /* One attempt to send. */

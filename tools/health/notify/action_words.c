@@ -6,14 +6,16 @@
 #include "base/text.h"
 #include "cli/cli.h"
 
-/* In bytes. A short notice stays within NOTICE_MAX: PagerDuty takes 1024, and ntfy 4096 for four of them. */
+/* In bytes. A short notice stays within NOTICE_MAX: PagerDuty takes 1024, and ntfy NTFY_MAX for all. */
 enum {
     HEADLINE_MAX = 100,
     WHY_MAX = 320,
     TITLE_WHY_MAX = 80,
     TITLE_NAMES_MAX = 200,
     AFFECTED_MAX = 280,
-    NOTICE_MAX = 1000
+    NOTICE_MAX = 1000,
+    LINE_MAX_BYTES = HEADLINE_MAX + 20,
+    NTFY_MAX = 4096,
 };
 
 static const char link_title[] = "Open the dashboard";
@@ -204,7 +206,8 @@ static char *make_title(const json_t *notices, bool is_short)
     return cx_buffer_take_text(&text);
 }
 
-static char *make_text(const json_t *notices, bool with_links)
+/* A notice that would leave no room for the others within size_max has only its headline. */
+static char *make_text(const json_t *notices, bool with_links, size_t size_max)
 {
     CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -212,10 +215,17 @@ static char *make_text(const json_t *notices, bool with_links)
     json_t *notice;
 
     json_array_foreach (sorted, at, notice) {
-        cx_buffer_add_text(&text, at > 0 ? "\n\n" : "");
-        add_notice(&text, notice, "\n", true);
+        CX_AUTO(cx_buffer_free) cx_buffer whole = {0};
+
+        add_notice(&whole, notice, "\n", true);
         if (with_links && has_link(notice))
-            cx_buffer_addf(&text, "\n%s", text_of(notice, "link"));
+            cx_buffer_addf(&whole, "\n%s", text_of(notice, "link"));
+        cx_buffer_add_text(&text, at > 0 ? "\n\n" : "");
+        if (text.size + whole.size + (json_array_size(sorted) - at - 1) * LINE_MAX_BYTES <=
+            size_max)
+            cx_buffer_add(&text, whole.data, whole.size);
+        else
+            add_headline(&text, notice);
     }
     return cx_buffer_take_text(&text);
 }
@@ -229,7 +239,7 @@ json_t *cx_notice_values(const json_t *notice)
 {
     CX_AUTO(cx_json_free) json_t *notices = json_pack("[O]", notice);
     CX_AUTO(cx_free) char *title = make_title(notices, true);
-    CX_AUTO(cx_free) char *text = make_text(notices, false);
+    CX_AUTO(cx_free) char *text = make_text(notices, false, SIZE_MAX);
     json_t *values = json_deep_copy(notice);
 
     json_object_set_new(values, "title", cx_json_text(title));
@@ -271,7 +281,7 @@ char *cx_notices_ntfy(const json_t *notices, cx_list *headers)
     cx_list_take(headers, cx_format("Tags: %s", tags[urgency_of(first)]));
     if (has_link(first))
         cx_list_take(headers, cx_format("Click: %s", text_of(first, "link")));
-    return make_text(notices, false);
+    return make_text(notices, false, NTFY_MAX);
 }
 
 /* ---- for programs */
@@ -306,7 +316,7 @@ static void add_slack(cx_buffer *text, const char *from)
 
 json_t *cx_notices_slack(const json_t *notices, const char *channel)
 {
-    CX_AUTO(cx_free) char *plain = make_text(notices, true);
+    CX_AUTO(cx_free) char *plain = make_text(notices, true, SIZE_MAX);
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
     const json_t *first = json_array_get(sorted, 0);

@@ -1,5 +1,7 @@
 #include "heartbeat.h"
 
+#include <string.h>
+
 #include "base/time.h"
 #include "health/action_files.h"
 #include "health/fingerprint.h"
@@ -50,11 +52,20 @@ static cx_http_request make_request(const json_t *definition, const cx_action_se
                              .verify_by_name = true};
 }
 
-/* A redirect is a failure, too: it is not followed, so the service has not been called. */
-static bool check_status(int status, cx_err *err)
+/* A redirect is a failure, too: it is not followed, so the service has not been called. healthchecks.io answers 200 for a
+ * check that it does not have. */
+static bool check_answer(const cx_http_answer *answer, cx_err *err)
 {
-    return status / 100 == 2 ||
-           cx_fail(err, CX_UNAVAILABLE, "the heartbeat's service answers with status %d", status);
+    static const char unknown[] = "OK (not found)";
+
+    if (answer->status / 100 != 2)
+        return cx_fail(err, CX_UNAVAILABLE, "the heartbeat's service answers with status %d",
+                       answer->status);
+    return answer->body.size < strlen(unknown) ||
+           memcmp(answer->body.data, unknown, strlen(unknown)) != 0 ||
+           cx_fail(err, CX_UNAVAILABLE,
+                   "the heartbeat's service has no check with this URL: it answers \"%s\"",
+                   unknown);
 }
 
 static void hide_url(const cx_action_secrets *secrets, cx_err *err)
@@ -78,7 +89,7 @@ static void on_answer(cx_http_answer *answer, void *arg)
     watch_heartbeat *heartbeat = arg;
 
     heartbeat->is_calling = false;
-    if (answer->error.code == CX_OK && check_status(answer->status, &answer->error)) {
+    if (answer->error.code == CX_OK && check_answer(answer, &answer->error)) {
         heartbeat->failures = 0;
         heartbeat->has_worked = true;
     } else if (answer->error.code != CX_INTERRUPTED) { /* else this process ends */
@@ -139,5 +150,5 @@ bool watch_heartbeat_try(const json_t *definition, int *status, cx_err *err)
         return cx_wrap(err, "heartbeat");
     }
     *status = answer.status;
-    return check_status(answer.status, err);
+    return check_answer(&answer, err);
 }

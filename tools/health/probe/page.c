@@ -16,6 +16,7 @@
 enum {
     BODY_READ = 64 * 1024, /* so much of a page must arrive; more only in search of the text */
     EXPIRY_DAYS = 14,      /* certificates that renew themselves do it earlier */
+    URGENT_DAYS = 3,
 };
 
 static const int64_t day_ms = INT64_C(24) * 60 * 60 * 1000;
@@ -35,6 +36,7 @@ struct visit {
     const char *cookie; /* the value of that header */
     struct place first, place;
     int64_t certificate_ends_ms; /* the earliest on the way; 0: no TLS */
+    int64_t certificate_life_ms;
     bool is_end_of_issuer;
     /* Of the request under way. */
     long status;
@@ -179,11 +181,9 @@ static CURLcode perform_trusting(struct visit *visit)
     return perform(visit);
 }
 
-/* When a certificate expires, from libcurl's text of it; 0: not known. */
-static int64_t certificate_ends_ms(const struct curl_slist *fields)
+/* A time of a certificate, from libcurl's text of it; 0: not known. */
+static int64_t read_time_ms(const struct curl_slist *fields, const char *name)
 {
-    static const char name[] = "Expire date:";
-
     for (const struct curl_slist *field = fields; field != NULL; field = field->next)
         if (cx_starts_with(field->data, name)) {
             time_t seconds = cx_curl->getdate(field->data + strlen(name), NULL);
@@ -200,12 +200,13 @@ static void note_earliest_end(struct visit *visit)
 
     cx_curl->easy_getinfo(visit->handle, CURLINFO_CERTINFO, &chain);
     for (int i = 0; chain != NULL && i < chain->num_of_certs; i++) {
-        int64_t ends_ms = certificate_ends_ms(chain->certinfo[i]);
+        int64_t ends_ms = read_time_ms(chain->certinfo[i], "Expire date:");
 
         if (ends_ms == 0 || (i > 0 && ends_ms < cx_wall_ms()))
             continue;
         if (visit->certificate_ends_ms == 0 || ends_ms < visit->certificate_ends_ms) {
             visit->certificate_ends_ms = ends_ms;
+            visit->certificate_life_ms = ends_ms - read_time_ms(chain->certinfo[i], "Start date:");
             visit->is_end_of_issuer = i > 0;
         }
     }
@@ -276,6 +277,15 @@ static void judge_failure(struct visit *visit, CURLcode result)
                   visit->status != 0 ? "breaks off its answer" : "can't be reached", reason);
 }
 
+/* With how much time left a certificate is critical. Two short-lived kinds are renewed later than that by design: those of a day
+ * or less (Caddy, step-ca), and those of six days (Let's Encrypt). */
+static int64_t urgent_ms(int64_t life_ms)
+{
+    bool is_short_lived = life_ms < day_ms * 3 / 2 || life_ms / day_ms == 6;
+
+    return is_short_lived ? life_ms / 6 : URGENT_DAYS * day_ms;
+}
+
 static void judge_page(const struct visit *visit)
 {
     int64_t left_ms = visit->certificate_ends_ms - cx_wall_ms();
@@ -293,7 +303,10 @@ static void judge_page(const struct visit *visit)
     } else if (!visit->has_text) {
         probe_say(probe, CX_HEALTH_CRITICAL, ", but without the text \"%.80s\"", visit->text);
     } else if (visit->certificate_ends_ms != 0 && left_ms <= EXPIRY_DAYS * day_ms) {
-        probe_say(probe, CX_HEALTH_WARNING, ", its %scertificate ends in %" PRId64 " days",
+        probe_say(probe,
+                  left_ms <= urgent_ms(visit->certificate_life_ms) ? CX_HEALTH_CRITICAL
+                                                                   : CX_HEALTH_WARNING,
+                  ", its %scertificate ends in %" PRId64 " days",
                   visit->is_end_of_issuer ? "issuer's " : "", left_ms / day_ms);
     }
 }

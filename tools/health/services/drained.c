@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "outcome.h"
 #include "service/notes.h"
+#include "service/service.h"
 
 enum { NOTE_MAX = 64 };
 
@@ -18,8 +19,23 @@ static bool is_quiet(const cx_config *config, const char *service)
     return cx_wall_ms() / 1000 < json_integer_value(until_seconds);
 }
 
-bool service_excuse_drained(const cx_config *config, const char *check_key, bool was_critical,
-                            json_t *outcome)
+/* Nobody knows which service a website needs, so each one counts. */
+static bool is_any_out(const cx_config *config, const json_t *services)
+{
+    const json_t *service;
+    size_t at;
+
+    json_array_foreach (services, at, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+
+        if (is_quiet(config, name) || cx_service_paused_since(config, name) != 0)
+            return true;
+    }
+    return false;
+}
+
+bool service_excuse_drained(const cx_config *config, const json_t *services, const char *check_key,
+                            bool was_critical, json_t *outcome)
 {
     CX_AUTO(cx_free) char *service = cx_strndup(check_key, strcspn(check_key, " "));
     const char *ok = cx_health_word(CX_HEALTH_OK);
@@ -27,7 +43,9 @@ bool service_excuse_drained(const cx_config *config, const char *check_key, bool
     if (cx_json_has_text(outcome, "status", ok))
         return false;
     if (!is_quiet(config, service) &&
-        (was_critical || cx_service_paused_since(config, service) == 0))
+        (was_critical || (strcmp(service, CX_SERVICE_WEBSITES) == 0
+                              ? !is_any_out(config, services)
+                              : cx_service_paused_since(config, service) == 0)))
         return false;
     json_object_set_new(outcome, "status", json_string(ok));
     json_object_set_new(

@@ -8,9 +8,10 @@
 #include "config/config.h"
 
 /* During the quiet time, turns an outcome that is not ok into one that is, and says why in its message. True when it did.
- * check_key is "SERVICE CHECK". The pause for a backup is a quiet time too, but not for a check that was_critical before it. */
-bool service_excuse_drained(const cx_config *config, const char *check_key, bool was_critical,
-                            json_t *outcome);
+ * check_key is "SERVICE CHECK". The pause for a backup is a quiet time too, but not for a check that was_critical before it.
+ * The same holds for the websites while any of `services` is out. */
+bool service_excuse_drained(const cx_config *config, const json_t *services, const char *check_key,
+                            bool was_critical, json_t *outcome);
 /* "draining", "drained" or "resuming"; "active" for a copy that is in service. New reference. */
 json_t *service_state(const cx_config *config, const char *service);
 /* Adds the warning `in_service` to the outcomes of a copy that is still out of service after its quiet time. */

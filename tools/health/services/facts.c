@@ -122,8 +122,9 @@ static json_t *list_jobs(const json_t *service, service_expected *expected)
         cx_err ignored; /* the description was loaded with the same call */
 
         json_object_set_new(jobs, name,
-                            json_pack("{s:b, s:O, s:o, s:o, s:o, s:o}", "enabled", is_enabled,
-                                      "overlap", json_object_get(job, "overlap"), "schedule",
+                            json_pack("{s:b, s:O*, s:O, s:o, s:o, s:o, s:o}", "enabled", is_enabled,
+                                      "severity", json_object_get(job, "severity"), "overlap",
+                                      json_object_get(job, "overlap"), "schedule",
                                       cx_json_text(schedule), "timezone", cx_json_text(zone),
                                       "since", cx_json_time(since_ms), "planned",
                                       is_enabled && cx_cron_parse(schedule, given, &cron, &ignored)

@@ -13,7 +13,6 @@ enum {
     STATUS_OF_SIGNAL = 128,
     FIGURE_NAME_MAX = 64,
     FIGURE_UNIT_MAX = 8,
-    RESTARTS_MAX = 3, /* by systemd: a unit that ended so often by itself has no excuse */
     RENEWAL_PAUSE_MAX_MS = 26 * 3600 * 1000,
     /* Parts of a certificate's life that are left. cx-ca renews it at a third. */
     OVERDUE_PART = 4,
@@ -320,15 +319,15 @@ static json_t *unit_outcome(cx_health health, const cx_buffer *text, int64_t run
     return outcome;
 }
 
-/* A unit that must run all the time. */
-static json_t *judge_daemon(const json_t *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
+/* A unit that must run all the time. A start by hand sets NRestarts to 0, and so ends a crash loop at once. */
+static json_t *judge_daemon(const json_t *unit, const json_t *crash_loops, int64_t now_ms,
+                            int64_t ready_ms, cx_buffer *text)
 {
+    const char *id = cx_json_text_or_empty(unit, "Id");
     bool is_starting = cx_json_has_text(unit, "ActiveState", "activating");
     int64_t running_ms = is_up(unit) || is_starting ? started_ago_ms(unit, now_ms) : -1;
 
-    if (running_ms >= 0 && running_ms < ready_ms && number_of(unit, "NRestarts") >= RESTARTS_MAX) {
-        const char *id = cx_json_text_or_empty(unit, "Id");
-
+    if (running_ms >= 0 && number_of(unit, "NRestarts") > 0 && cx_json_list_has(crash_loops, id)) {
         cx_buffer_addf(text, "%s keeps ending: systemd has restarted it %" PRId64 " times", id,
                        number_of(unit, "NRestarts"));
         return unit_outcome(CX_HEALTH_CRITICAL, text, -1);
@@ -391,7 +390,8 @@ void service_unit_relatives(const char *properties, cx_list *units)
     }
 }
 
-json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms)
+json_t *service_unit_outcome(const char *properties, const json_t *crash_loops, int64_t now_ms,
+                             int64_t ready_ms)
 {
     CX_AUTO(cx_json_free) json_t *units = cx_systemd_parse_units(properties);
     const json_t *unit = json_array_get(units, 0), *relative = json_array_get(units, 1);
@@ -407,7 +407,7 @@ json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t rea
         if (!property_contains(unit, "Id", ".socket") ||
             cx_json_has_text(relative, "ActiveState", "inactive"))
             return judge_job(relative, now_ms, ready_ms, &text);
-        return judge_daemon(relative, now_ms, ready_ms, &text);
+        return judge_daemon(relative, crash_loops, now_ms, ready_ms, &text);
     }
     if (!is_trigger && relative != NULL && is_idle && !is_any_relative_up(units)) {
         describe_unit(unit, &text);
@@ -417,7 +417,7 @@ json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t rea
     }
     if (is_job || (!is_trigger && relative != NULL && is_idle))
         return judge_job(unit, now_ms, ready_ms, &text);
-    return judge_daemon(unit, now_ms, ready_ms, &text);
+    return judge_daemon(unit, crash_loops, now_ms, ready_ms, &text);
 }
 
 /* ---- certificates */

@@ -34,10 +34,11 @@ void service_unit_relatives(const char *properties, cx_list *units);
  * empty line. now_ms is the monotonic clock.
  *
  * A unit that must run has "running_ms": how long ago it was started; -1 when it is critical. It is also critical when it
- * starts for longer than ready_ms, and when systemd had to restart it again and again and it runs for less than ready_ms.
+ * starts for longer than ready_ms, and when it is among crash_loops (host/unit_ends.h).
  * A job, and what starts one, is as healthy as the job's last run. Its "job" is "failed", or "running": then systemd has
  * forgotten how the run before went. */
-json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms);
+json_t *service_unit_outcome(const char *properties, const json_t *crash_loops, int64_t now_ms,
+                             int64_t ready_ms);
 
 typedef struct service_certificate {
     const char *service;

@@ -91,8 +91,8 @@ void runner_keep_outcome(struct runner *runner, service_check *check, json_t *ou
 
     if (!runner->is_once)
         remember_failure(check, outcome);
-    if (!runner->is_once &&
-        service_excuse_drained(runner->config, check->key, check->was_critical, outcome))
+    if (!runner->is_once && service_excuse_drained(runner->config, runner->services, check->key,
+                                                   check->was_critical, outcome))
         check->due_ms = cx_now_ms() + DOUBT_MS;
     else if (json_object_get(outcome, "running_ms") == NULL) /* a unit may be restarted often */
         service_warn_unsteady(&check->history, outcome);
@@ -168,7 +168,10 @@ static json_t *outcome_of_unit(check_job *job)
         cx_format("%.*s", (int)job->result.output.size,
                   job->result.output.size > 0 ? (const char *)job->result.output.data : "");
 
-    json_t *outcome = service_unit_outcome(text, cx_now_ms(), job->check->ready_ms);
+    const json_t *host =
+        host_watch_facts(job->runner->host) ?: json_object_get(job->runner->published, "host");
+    json_t *outcome = service_unit_outcome(text, json_object_get(host, "crash_loops"), cx_now_ms(),
+                                           job->check->ready_ms);
 
     judge_by_last_run(job->check, outcome);
     return outcome;

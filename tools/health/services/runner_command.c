@@ -94,17 +94,24 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
             health_timers_open(runner->loop, runner->config, &runner->log, &runner->timers, err));
 }
 
-static bool run_here(struct runner *runner, json_t **document, cx_err *err)
+static void read_published(struct runner *runner)
 {
     cx_err ignored;
 
+    cx_json_free(&runner->published);
+    if (!cx_json_read_file(runner->results_path, RESULTS_MAX, &runner->published, &ignored))
+        runner->published = NULL;
+}
+
+static bool run_here(struct runner *runner, json_t **document, cx_err *err)
+{
+    read_published(runner); /* the checks of units need its crash loops */
     event_base_dispatch(runner->loop);
     if (runner->read_error.code != CX_OK) {
         *err = runner->read_error;
         return false;
     }
-    if (!cx_json_read_file(runner->results_path, RESULTS_MAX, &runner->published, &ignored))
-        runner->published = NULL;
+    read_published(runner);
     *document = runner_describe(runner);
     return true;
 }

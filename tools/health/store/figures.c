@@ -1,4 +1,4 @@
-/* The figures of the last 24 hours: collected in the loop, written and read in the folder's thread. */
+/* The figures of the last 30 days: collected in the loop, written and read in the folder's thread. */
 #include "figures.h"
 
 #include <stdio.h>
@@ -9,6 +9,7 @@
 enum {
     MINUTE_MS = 60 * 1000,
     DAY_MINUTES = 24 * 60,
+    MONTH_MINUTES = 30 * DAY_MINUTES,
     FLUSH_MS = 10 * 1000, /* the disk is not written to more often */
     BATCH_MAX = 1000,
     SCALE = 1000, /* values are stored as thousandths */
@@ -22,14 +23,30 @@ static const struct {
     const char *part, *key;
 } columns[] = {
     {"latency_ms", "p50"},        {"latency_ms", "p99"},        {"messages", "queued"},
-    {"system", "cpu_percent"},    {"system", "memory_percent"}, {"system", "disk_percent"},
+    {"system", "cpu_percent"},    {"system", "memory_percent"}, {"system", "fullest_percent"},
     {NULL, "error_rate_percent"},
 };
 
-/* No migration makes the table: after a rollback, the first 0.2.0 must be able to open the file. */
-static const char table[] =
-    "CREATE TABLE IF NOT EXISTS figure (minute INT, node_id TEXT, p50 INT, p99 INT, queued INT,"
-    " cpu INT, memory INT, disk INT, errors INT, PRIMARY KEY (minute, node_id)) WITHOUT ROWID";
+#define STATEMENTS(table)                                                                       \
+    "CREATE TABLE IF NOT EXISTS " table                                                         \
+    " (minute INT, node_id TEXT, p50 INT, p99 INT, queued INT,"                                 \
+    " cpu INT, memory INT, disk INT, errors INT, PRIMARY KEY (minute, node_id)) WITHOUT ROWID", \
+        "INSERT INTO " table " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)"                     \
+        " ON CONFLICT DO UPDATE SET p50 = max(p50, ?3), p99 = max(p99, ?4),"                    \
+        " queued = max(queued, ?5), cpu = max(cpu, ?6), memory = max(memory, ?7),"              \
+        " disk = max(disk, ?8), errors = max(errors, ?9)",                                      \
+        "DELETE FROM " table " WHERE minute < ?",                                               \
+        "SELECT minute * 60, max(p50), max(p99), sum(max(queued, 0)), max(cpu),"                \
+        " max(memory), max(disk), max(errors) FROM " table                                      \
+        " WHERE minute BETWEEN ?1 AND ?2 AND (?3 IS NULL OR node_id = ?3)"                      \
+        " GROUP BY minute ORDER BY minute"
+
+/* Each sample goes into both tables. No migration makes them: after a rollback, the first 0.2.0 must be able to open the file. */
+static const struct period {
+    int64_t step_minutes, kept_minutes;
+    const char *create, *save, *remove, *read;
+} periods[] = {{1, DAY_MINUTES, STATEMENTS("figure")},
+               {10, MONTH_MINUTES, STATEMENTS("month_figure")}};
 
 struct sample {
     char node_id[CX_ID_SIZE];
@@ -55,31 +72,30 @@ struct watch_figures {
 
 /* ---- in the folder's thread */
 
-static bool save_sample(cx_db *db, const struct sample *sample, cx_err *err)
+static bool save_sample(cx_db *db, const struct period *period, const struct sample *sample,
+                        cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(db,
-                       "INSERT INTO figure VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)"
-                       " ON CONFLICT DO UPDATE SET p50 = max(p50, ?3), p99 = max(p99, ?4),"
-                       " queued = max(queued, ?5), cpu = max(cpu, ?6), memory = max(memory, ?7),"
-                       " disk = max(disk, ?8), errors = max(errors, ?9)",
-                       &statement, err))
+    if (!cx_db_prepare(db, period->save, &statement, err))
         return false;
-    cx_bind_int(statement, 1, sample->minute);
+    cx_bind_int(statement, 1, sample->minute - sample->minute % period->step_minutes);
     cx_bind_text(statement, 2, sample->node_id);
     for (size_t i = 0; i < CX_COUNT(columns); i++)
         cx_bind_int(statement, 3 + (int)i, sample->values[i]);
     return cx_run_statement(statement, err);
 }
 
-static bool save_samples(cx_db *db, const struct batch *batch, cx_err *err)
+static bool save_samples(cx_db *db, const struct period *period, const struct batch *batch,
+                         cx_err *err)
 {
+    if (!cx_db_exec(db, period->create, err))
+        return false;
     for (size_t i = 0; i < batch->count; i++)
-        if (!save_sample(db, &batch->samples[i], err))
+        if (!save_sample(db, period, &batch->samples[i], err))
             return false;
-    return cx_db_run(db, "DELETE FROM figure WHERE minute < ?",
-                     CX_ARGS(cx_integer(batch->samples[0].minute - DAY_MINUTES)), err);
+    return cx_db_run(db, period->remove,
+                     CX_ARGS(cx_integer(batch->samples[0].minute - period->kept_minutes)), err);
 }
 
 static void save_batch(void *job)
@@ -93,8 +109,8 @@ static void save_batch(void *job)
     if (batch->failed)
         return;
     db = cx_health_store_db(store);
-    batch->failed = !cx_db_begin(db, err) || !cx_db_exec(db, table, err) ||
-                    !save_samples(db, batch, err) || !cx_db_commit(db, err);
+    batch->failed = !cx_db_begin(db, err) || !save_samples(db, &periods[0], batch, err) ||
+                    !save_samples(db, &periods[1], batch, err) || !cx_db_commit(db, err);
     if (batch->failed)
         cx_db_rollback(db);
 }
@@ -181,23 +197,18 @@ void watch_figures_flush(watch_figures *figures)
     figures->flushed_ms = cx_now_ms();
 }
 
-bool watch_figures_read(cx_health_store *store, const char *node_id, int64_t wall_ms, json_t **rows,
-                        cx_err *err)
+bool watch_figures_read(cx_health_store *store, const char *node_id, bool of_month, int64_t wall_ms,
+                        json_t **rows, cx_err *err)
 {
+    const struct period *period = &periods[of_month];
     cx_db *db = cx_health_store_db(store);
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_json_free) json_t *list = json_array();
     bool has_row = false;
 
-    if (!cx_db_exec(db, table, err) ||
-        !cx_db_prepare(db,
-                       "SELECT minute * 60, max(p50), max(p99), sum(max(queued, 0)), max(cpu),"
-                       " max(memory), max(disk), max(errors) FROM figure"
-                       " WHERE minute BETWEEN ?1 AND ?2 AND (?3 IS NULL OR node_id = ?3)"
-                       " GROUP BY minute ORDER BY minute",
-                       &statement, err))
+    if (!cx_db_exec(db, period->create, err) || !cx_db_prepare(db, period->read, &statement, err))
         return false;
-    cx_bind_int(statement, 1, wall_ms / MINUTE_MS - DAY_MINUTES);
+    cx_bind_int(statement, 1, wall_ms / MINUTE_MS - period->kept_minutes);
     cx_bind_int(statement, 2, wall_ms / MINUTE_MS);
     cx_bind_text(statement, 3, node_id);
     while (cx_step(statement, &has_row, err)) {

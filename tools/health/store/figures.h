@@ -1,5 +1,5 @@
-/* Figures: the main figures of each node over the last 24 hours, in health.db. Of each minute the highest value is kept,
- * so that a short peak stays visible. */
+/* Figures: the main figures of each node in health.db: of each minute for 24 hours, and of each ten minutes for 30 days.
+ * The highest value is kept, so that a short peak stays visible. */
 #pragma once
 
 #include "folder.h"
@@ -16,6 +16,6 @@ void watch_figures_see(watch_figures *figures, const char *node_id, const json_t
 void watch_figures_flush(watch_figures *figures);
 
 /* In the folder's thread. [[UNIX_SECONDS,P50_MS,P99_MS,QUEUED,CPU_PERCENT,MEMORY_PERCENT,DISK_PERCENT,ERROR_PERCENT],…], a row a
- * minute, oldest first; null: not measured. node_id NULL: the highest value of all nodes, and the sum of their queues. */
-CX_MUST_CHECK bool watch_figures_read(cx_health_store *store, const char *node_id, int64_t wall_ms,
-                                      json_t **rows, cx_err *err);
+ * minute or, of_month, for ten; oldest first; null: not measured. node_id NULL: the highest value of all nodes, and the sum of their queues. */
+CX_MUST_CHECK bool watch_figures_read(cx_health_store *store, const char *node_id, bool of_month,
+                                      int64_t wall_ms, json_t **rows, cx_err *err);

@@ -334,6 +334,26 @@ static void add_dropped_note(const json_t *checks, cx_buffer *out)
         layout_paragraph(out, "", "caxton config status shows more such files", 1);
 }
 
+/* A report may be months old, so this is only a note: one for each task. */
+static void add_task_notes(const json_t *warnings, cx_buffer *out)
+{
+    for (size_t at = 0, end = 1; at < json_array_size(warnings); at = end++) {
+        const json_t *first = json_array_get(warnings, at);
+        const char *report = cx_json_text_or_empty(first, "report");
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+        while (cx_json_has_text(json_array_get(warnings, end), "report", report))
+            end++;
+        cx_buffer_addf(
+            &text, "the last %s of this host warns of %s: %s", cx_json_text_or_empty(first, "task"),
+            cx_json_text_or_empty(first, "subject"), cx_json_text_or_empty(first, "message"));
+        if (end - at > 1)
+            cx_buffer_addf(&text, "; %zu more are in %s", end - at - 1, report);
+        cx_buffer_add_text(out, "\n");
+        flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
+    }
+}
+
 /* ---- public */
 
 void summary_write(const summary_facts *facts, cx_buffer *out)
@@ -358,6 +378,7 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
     }
     add_dropped_note(facts->checks, out);
     add_rest_note(facts->checks, out);
+    add_task_notes(facts->task_warnings, out);
     if (facts->kit_path != NULL)
         add_kit_reminder(facts->kit_path, out);
 }

@@ -12,8 +12,9 @@ typedef struct summary_facts {
     const json_t *nodes;   /* {NODE_ID: GET /api/v1/node, or null}, of the nodes that were asked */
     const json_t *alerts;  /* the alerts policy, from cx_policy_load */
     int64_t wall_ms;
-    const json_t *silences; /* those in force; NULL: not known */
-    const char *kit_path;   /* of a recovery kit that lies on this host; or NULL */
+    const json_t *silences;      /* those in force; NULL: not known */
+    const char *kit_path;        /* of a recovery kit that lies on this host; or NULL */
+    const json_t *task_warnings; /* checks/task_warnings.h; NULL: none */
 } summary_facts;
 
 void summary_write(const summary_facts *facts, cx_buffer *out);

@@ -187,6 +187,7 @@ static json_t *state_of(void *arg)
     json_object_set_new(state, "services", json_deep_copy(watch->services));
     json_object_set_new(state, "service_states", health_uptime_to_json(watch->uptime));
     json_object_set_new(state, "jobs", json_deep_copy(watch->jobs));
+    json_object_set_new(state, "events", json_deep_copy(watch->events));
     json_object_set_new(
         state, "abilities",
         json_deep_copy(json_object_get(watch->alerts->abilities, watch->alerts->self)));
@@ -263,6 +264,7 @@ static bool open_folder(watch_self *watch, cx_err *err)
     json_array_extend(watch->quiet, json_object_get(watch->saved, "quiet"));
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
     json_object_update(watch->jobs, json_object_get(watch->saved, "jobs"));
+    json_object_update(watch->events, json_object_get(watch->saved, "events"));
     health_board_from_json(watch->board, json_object_get(watch->saved, "agents"));
     health_uptime_from_json(watch->uptime, json_object_get(watch->saved, "service_states"));
     watch->service_days = watch_service_days_open(watch->folder, &watch->log);
@@ -442,6 +444,8 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .handovers_due = json_object(),
         .services = json_object(),
         .jobs = json_object(),
+        .events = json_object(),
+        .lapse_checks = json_array(),
         .board = health_board_open(),
         .uptime = health_uptime_open(),
     };
@@ -526,6 +530,8 @@ void watch_close(watch_self **owner)
     cx_json_free(&watch->quiet_hosts);
     cx_json_free(&watch->services);
     cx_json_free(&watch->jobs);
+    cx_json_free(&watch->events);
+    cx_json_free(&watch->lapse_checks);
     cx_json_free(&watch->runs);
     cx_json_free(&watch->change_checks);
     cx_json_free(&watch->service_checks);

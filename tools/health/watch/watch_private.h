@@ -62,6 +62,8 @@ struct watch_self {
     json_t *jobs;           /* as cx_health_note_jobs */
     json_t *runs;           /* newest first; NULL: not known yet */
     json_t *change_checks;  /* those of patching and of rolling changes; NULL: none yet */
+    json_t *lapse_checks;   /* backup_lapse of each node */
+    json_t *events;         /* what watch_find_events has seen */
 
     watch_folder *folder;
     watch_silences *silences;

@@ -3,9 +3,11 @@
 
 #include "base/time.h"
 #include "config/recovery.h"
+#include "events.h"
 #include "health/checks/changes.h"
 #include "health/checks/jobs.h"
 #include "health/checks/judge.h"
+#include "health/checks/recoverable.h"
 #include "health/checks/settings_checks.h"
 #include "own_checks.h"
 #include "quiet.h"
@@ -46,6 +48,7 @@ json_t *watch_checks(const watch_self *watch)
         json_array_extend(checks, watch->change_checks);
     if (watch->service_checks != NULL)
         json_array_extend(checks, watch->service_checks);
+    json_array_extend(checks, watch->lapse_checks);
     return checks;
 }
 
@@ -56,8 +59,9 @@ static void note_changes(watch_self *watch, const json_t *changes)
 
     json_array_foreach ((json_t *)changes, at, change) {
         bool firing = cx_json_has_text(change, "state", "firing");
+        const char *kind = cx_json_has_text(change, "state", "event") ? "host_event" : "alert";
 
-        cx_log_write(&watch->log, firing ? CX_WARN : CX_INFO, "alert", "{s:O}", "alert", change);
+        cx_log_write(&watch->log, firing ? CX_WARN : CX_INFO, kind, "{s:O}", kind, change);
     }
     watch_outbox_add_changes(watch->outbox, changes);
 }
@@ -75,6 +79,18 @@ static void take_node_files(watch_self *watch, const watch_node_found *node)
     for (size_t i = json_array_size(node->checks); i-- > 0;)
         if (cx_json_has_text(json_array_get(node->checks, i), "name", name))
             json_array_remove(node->checks, i);
+}
+
+/* The charts show the fullest file system that is watched, and at least the disk of cx's own data. */
+static void note_fullest_disk(const watch_node_found *node)
+{
+    json_t *system = json_object_get(node->node, "system");
+    json_t *own = json_object_get(system, "disk_percent");
+    json_t *fullest = json_object_get(
+        cx_json_find(node->checks, "name", cx_check_name(CX_CHECK_FILESYSTEM_SPACE)), "value");
+
+    json_object_set(system, "fullest_percent",
+                    json_number_value(fullest) > json_number_value(own) ? fullest : own);
 }
 
 /* Where services are. A node that does not answer, or can't tell, keeps those that it had. */
@@ -190,6 +206,16 @@ static void add_shown_runs(json_t *runs, const json_t *newest)
     cx_runs_settle(runs);
 }
 
+static void take_backups(watch_self *watch, const cx_health_node *nodes, size_t count,
+                         int64_t wall_ms, json_t *changes)
+{
+    json_array_clear(watch->lapse_checks);
+    for (size_t i = 0; i < count; i++)
+        cx_health_check_backup_lapse(&watch->policies.policy, &nodes[i], wall_ms,
+                                     watch->lapse_checks);
+    cx_alerts_look(watch->alerts, &watch->policies.rules, watch->lapse_checks, 0, wall_ms, changes);
+}
+
 /* The checks that need the answers of all nodes. */
 static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_ms, json_t *changes)
 {
@@ -205,6 +231,7 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     }
     cx_alerts_see_places(watch->alerts, watch->services);
     take_settings(watch, nodes, found->node_count, wall_ms, changes);
+    take_backups(watch, nodes, found->node_count, wall_ms, changes);
     cx_json_free(&watch->service_checks);
     watch->service_checks = json_array();
     cx_health_check_services(nodes, found->node_count, wall_ms, watch->service_checks);
@@ -284,6 +311,8 @@ void watch_take_found(watch_self *watch, watch_found *found)
         bool is_recovering = json_is_true(json_object_get(node->node, "recovering"));
 
         take_node_files(watch, node);
+        note_fullest_disk(node);
+        watch_find_events(watch->events, node->node_id, node->node, wall_ms, changes);
         health_board_see(watch->board, node->node_id, node->node, wall_ms);
         health_board_see_agents(watch->board, node->node_id, node->agents);
         if (node->node != NULL)

@@ -179,7 +179,8 @@ static json_t *describe_drill(const cx_config *config)
             !cx_json_list_has(not_loaded, json_string_value(name)))
             json_array_append(not_loaded, name);
     }
-    return json_pack("{s:s, s:b, s:s, s:o, s:o}", "at", cx_json_text_or_empty(note, "at"), "ok",
+    return json_pack("{s:s, s:s*, s:b, s:s, s:o, s:o}", "at", cx_json_text_or_empty(note, "at"),
+                     "failed_since", json_string_value(json_object_get(note, "failed_since")), "ok",
                      json_is_true(json_object_get(note, "ok")), "reason",
                      cx_json_text_or_empty(note, "reason"), "services", names, "not_loaded",
                      not_loaded);
