@@ -38,7 +38,7 @@ take_heartbeat() {
     local parsed
     parsed=$(parse_answer heartbeat <<<"$1")
     take_alerts heartbeat heartbeat.url "$parsed"
-    ((${#dry[@]})) || tell "The heartbeat has answered. It is called every minute."
+    ((${#dry[@]})) || tell "The heartbeat has answered, and is called every minute. See that its check turns green, with a period of 1 minute and a grace time of 5."
 }
 
 # ---- directories and the kit

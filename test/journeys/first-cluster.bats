@@ -72,6 +72,7 @@ finish_setup() {
     allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
     reply_as_told "Look after postgresql on node-1? [Y/n]"
+    reply_as_told "Website [no more]:"
     reply_as_told "Save the rest of each host? [Y/n]" n # servers.bash says yes
     reply_as_told "Directory [no more]:" /srv/files
     reply_as_told "Directory [no more]:"
@@ -147,6 +148,7 @@ bring_back() {
     make_hosts node-2 node-3
     enter node-1 "$(block "$page" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/interrupted
+    reply_as_told "Heartbeat [none]:"
     name_storage
     make_key
     reply "Press Enter when it is there:" $'\x03'
@@ -154,6 +156,7 @@ bring_back() {
     assert_output --partial "No setting was changed"
     enter node-1 "$(block "$page" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
+    reply_as_told "Heartbeat [none]:"
     name_storage
     reply "[the key that was made before]:"
     reply "Press Enter when it is there:"

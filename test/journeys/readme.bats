@@ -274,7 +274,7 @@ has_called() {
 
     break_three_things blog forum node-1
 
-    wait_until 120 is_notified firing disk_space_low node-2
+    wait_until 120 is_notified firing filesystem_filling node-2
 }
 
 @test "recipes: a cron job that fails sends a mail" {
@@ -293,7 +293,7 @@ has_called() {
 
     assert_equal "$(ledger)" "$(seq "$(ledger | head -n 1)" "$(ledger | tail -n 1)")"
     on node-2 journalctl --identifier cx-lock | grep -E 'report for .*: (skipped|started)'
-    for subject in "service_down "{shop,wiki,blog,forum,jobs} "node_down node-"{1,3} "disk_space_low node-2"; do
+    for subject in "service_down "{shop,wiki,blog,forum,jobs} "node_down node-"{1,3} "filesystem_filling node-2"; do
         # shellcheck disable=SC2086 # two words
         [[ $(notices firing $subject) == 1 ]] || fail "$subject: $(mails)"
     done

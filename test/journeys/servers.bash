@@ -90,7 +90,7 @@ set_up_server() {
     grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" >>"$MACHINES/node-9/home/backups/.ssh/authorized_keys"
     reply "Press Enter when it is there:"
     for name; do reply "Look after $name on node-1? [Y/n]"; done
-    reply "Save the rest of each host? [Y/n]"
+    reply_to_all "Save the rest of each host? [Y/n]" # the websites come before it
     reply "Leave out [no more]:"
     reply "Kit [recovery-kit.age]:"
     reply "Passphrase, of 8 characters or more:" 'correct horse'

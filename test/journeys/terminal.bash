@@ -14,6 +14,10 @@ is_asked_or_ended() {
     [[ $(tail -c "+$((seen_bytes + 1))" "$screen") == *"$1 " ]] || ! kill -0 "$terminal"
 }
 
+is_asked_anything() {
+    is_asked_or_ended "]" || is_asked_or_ended "]:"
+}
+
 await_question() {
     wait_until 180 is_asked_or_ended "$1" || fail "no question \"$1\": $(<"$screen")"
     kill -0 "$terminal" || fail "the end came before the question \"$1\": $(<"$screen")"
@@ -24,6 +28,12 @@ reply() {
     await_question "$1"
     seen_bytes=$(wc -c <"$screen")
     echo "${2-}" >&"$keyboard"
+}
+
+# reply_to_all QUESTION: Enter at every question, up to this one.
+reply_to_all() {
+    until wait_until 180 is_asked_anything && is_asked_or_ended "$1"; do reply ""; done
+    reply "$1"
 }
 
 # await_end [STATUS]: sets output to the screen.
