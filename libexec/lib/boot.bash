@@ -63,7 +63,18 @@ ExecStart=/usr/bin/env ${command//\$/\$\$}
 END
 }
 
-# cancel_after_boot NAME: as root.
+# keep_units_running SECONDS: as root. Has the next boot start the units that run now although no boot would start them.
+keep_units_running() {
+    local units
+    mapfile -t units < <(systemctl list-units --plain --no-legend --type=service,socket,timer,path --state=active | cut -d ' ' -f 1 |
+        xargs -r -d '\n' systemctl show --property=Id,UnitFileState,FragmentPath -- | awk -v RS= '
+            /UnitFileState=(disabled|linked)/ || (/UnitFileState=static/ && /FragmentPath=.etc/) {
+                sub(/^(.*\n)?Id=/, ""); if ($1 !~ /^(cx-|getty@)/) print $1 }')
+    ((${#units[@]} == 0)) || run_after_boot cx-start-units "$1" 0 systemctl start --no-block -- "${units[@]}"
+}
+
+# cancel_after_boot NAME…: as root.
 cancel_after_boot() {
-    rm -f "/etc/systemd/system/multi-user.target.wants/$1.service" "/etc/systemd/system/$1.service"
+    local name
+    for name; do rm -f "/etc/systemd/system/multi-user.target.wants/$name.service" "/etc/systemd/system/$name.service"; done
 }

@@ -90,15 +90,34 @@ step_install() {
     install_updates
 }
 
-# step_restart: all of them, because we can't see which scripts and data a process has read. They are out of service anyway.
+# list_concerned: prints the services whose package was upgraded, that run replaced code, or whose unit has failed.
+# postgresql.service consists of the units of its servers.
+list_concerned() {
+    local name package units unit stale upgraded
+    stale=$(list_stale_units) upgraded=$(jq -r '.updates[]?' <<<"${step_detail["patch/download/$own"]:-null}")
+    list_descriptions "$own" | jq -r '.[] | select(.units != []) | "\(.name) \(.package // "-") \(.units | join(" "))"' |
+        while read -r name package units; do
+            ! grep -qxF -e "$package" <<<"$upgraded" || echo "$name"
+            # shellcheck disable=SC2086 # a list of units
+            for unit in $(systemctl show --property=Id,ConsistsOf --value -- $units); do
+                if grep -qxF -e "$unit" <<<"$stale" || systemctl is-failed --quiet -- "$unit"; then echo "$name"; fi
+            done
+        done
+}
+
+# step_restart: we can't see which scripts and data a process has read, so a copy restarts if another one serves meanwhile. The
+# only copy restarts if the update concerns it.
 step_restart() {
-    local name names
+    local name names wanted
     [[ $reboot == never || -z $(reboot_reason) ]] || { outcome=skipped && return; }
-    names=$(list_descriptions "$own" | jq -r '.[] | select(.units != []).name')
+    wanted=$(list_concerned && list_published null 0 | jq -r --arg own "$own" '.published[] | select(.node_id != $own).names[]?')
+    names=$(list_descriptions "$own" | jq -r --arg wanted "$wanted" '.[] | select(.units != [] and IN(.name; ($wanted / "\n")[])).name')
+    [[ -n $names ]] || { outcome=skipped detail="the updates concern no service" && return; }
     names=$(in_drain_order "$names" | tac)
     for name in $names; do
         service_step "$own" restart "$name" "$step_seconds" >/dev/null
     done
+    detail=$(xargs <<<"$names")
 }
 
 # step_reboot: the script ends here without a last record. After the boot, --resume comes back to this step.
@@ -122,6 +141,7 @@ step_reboot() {
     record "$phase" "$step" progress "$(jq -nc --arg boot "$(boot_name)" --arg reason "$reason" '{text: "rebooting for \($reason)", boot: $boot}')"
     tell_cluster
     silence_reboot "$own" "$quiet_seconds"
+    keep_units_running "$boot_seconds"
     run_after_boot cx-patch-resume "$boot_seconds" 0 caxton maintenance patch --resume
     trap '' TERM HUP
     tool systemctl reboot
@@ -148,18 +168,22 @@ step_watch() {
     await_settled
 }
 
-# on_failure: the node goes back to work. The services stay out, unless the failure was not theirs and all are healthy.
+# on_failure: the node goes back to work, and so do the copies that are fit for it. The note `out` stays while one is not.
 on_failure() {
+    local name
     [[ $step != download ]] || return 0
-    rm -f "$notes/out"
-    [[ $step != reboot ]] || cancel_after_boot cx-patch-resume
+    [[ $step != reboot ]] || cancel_after_boot cx-patch-resume cx-start-units
     if [[ -z $(list_broken) ]]; then
-        put_back || true
+        ! put_back || rm -f "$notes/out"
         return 0
     fi
     end_silences "$own"
     cx-drain exit "$own" --json >/dev/null 2>&1 || true
-    (drain_copies "$(list_copies to_drain)") || true # a copy that has crashed may look healthy now
+    write_file "$notes/out" <<<"$run_id"
+    (drain_copies "$(list_copies with_drain)") || true # a copy that has crashed may look healthy now
+    for name in $(list_copies without_drain); do
+        service_step "$own" resume "$name" "$step_seconds" >/dev/null || true # an unhealthy one stays out, and pages
+    done
 }
 
 # end_dismissed_turn NODE RUN_ID: puts back what a turn that was cut off has left out of service.

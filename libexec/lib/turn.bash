@@ -59,18 +59,36 @@ while_host_is_busy() { watch_changed_copies; }
 # by another wait. Work delays a rollback only shortly, and does not stop it.
 await_work() {
     [[ ${#dry[@]} == 0 && ${option[force]-} != true ]] || return 0
-    if [[ $phase == rollback ]]; then wait_for_work "$(drain_seconds)" || true; else wait_for_work "$work_seconds"; fi
+    if [[ $phase == rollback ]]; then (wait_for_work "$(drain_seconds)") || : >"$scratch/reason"; else wait_for_work "$work_seconds"; fi
 }
 
-# wait_for_work SECONDS: goes on if cx-runs can't ask: a rollback may have put an earlier one on this host (64), and a caller
-# without a certificate (66) is refused by the drain.
-wait_for_work() {
-    local scope=()
+wait_for_work() { # SECONDS
     case $parts in
-        service) scope=(--service "${option[service]}") ;;
-        host) scope=(--reboots) ;;
+        service) wait_for_service_work "$1" ;;
+        host) wait_for_leases "$1" --reboots ;;
+        node) wait_for_leases "$1" ;;
     esac
-    showing_waits "$scratch/stderr" "" tool cx-runs wait "$node" "${scope[@]}" --timeout "$1s" --json >/dev/null || [[ $? == @(64|66) ]]
+}
+
+# wait_for_leases SECONDS [OPTION…]: goes on if cx-runs can't ask: a rollback may have put an earlier one on this host (64), and a
+# caller without a certificate (66) is refused by the drain.
+wait_for_leases() {
+    showing_waits "$scratch/stderr" "" tool cx-runs wait "$node" "${@:2}" --timeout "$1s" --json >"$scratch/waited" || [[ $? == @(64|66) ]]
+}
+
+# wait_for_service_work SECONDS: only its own jobs and its own backup count, and a copy that has failed waits for neither. The
+# lease of a backup does not say which service is being read, so the host is asked.
+wait_for_service_work() {
+    if cx-runs wait "$node" --service "${option[service]}" --own-jobs --timeout 1s --json >"$scratch/waited" 2>/dev/null; then
+        [[ $(<"$scratch/waited") == *'"other_work":true'* ]] || return 0
+    fi
+    if look own && [[ $(verdict .own.needs_repair) == true ]]; then return 0; fi
+    wait_for_leases "$1" --service "${option[service]}" --own-jobs || return
+    await_none "$1" "the backup of ${option[service]} on $node" list_use_of_data
+}
+
+list_use_of_data() {
+    ask_copy "$node" status | jq -r 'select(.data_in_use) | "it still runs"'
 }
 
 # note_failed_copies: the run goes on without these copies until their own turn. One that fails later stops it.

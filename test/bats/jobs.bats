@@ -162,7 +162,7 @@ ledger() {
     assert_json '.runs[0] | [.kind, .node_id, .exit, .summary]' '["job","node-1",4,"disk full"]'
 }
 
-@test "a job has its own user, variables and directory, and lasts until its background processes end" {
+@test "a job has its own user, variables and directory, and lasts until its background processes end, but for daemons" {
     describe_job @yearly 'echo "$OLDPWD $WORDS $NUMBER" >seen; (sleep 1; touch child) >/dev/null 2>&1 &' \
         'user: daemon, directory: /usr, env: {WORDS: "a $b", NUMBER: 010}'
 
@@ -171,6 +171,9 @@ ledger() {
     [[ -e $work/child ]]
     assert_equal "$(<"$work/seen")" '/usr a $b 010'
     ((EUID != 0)) || assert_equal "$(ledger 4)" daemon
+    describe_job @yearly 'setsid sleep 600 & echo $! >daemon'
+    run -0 --separate-stderr caxton jobs start job --json
+    is_gone "$(<"$work/daemon")"
     describe_job @yearly 'sleep 600 &' 'timeout: 1s'
     run -1 --separate-stderr caxton jobs start job --json
     assert_json .status timeout
@@ -218,13 +221,16 @@ END
 }
 
 @test "a turn waits for a job, and another host stops it with all its processes and without a retry" {
-    describe_job "$(only_at 0)" 'setsid sleep 600 & echo $! >daemon' 'retries: 2'
+    describe_job "$(only_at 0)" 'setsid sleep 600 & echo $! >daemon; wait' 'retries: 2'
     tick 0 1
     wait_until 20 test -s "$work/daemon"
     eval "$(local-cluster env 2)"
     run -75 cx-runs wait node-1 --timeout 100ms
     assert_output --partial "$service.job"
     cx-runs wait node-3 --timeout 100ms
+    run -75 cx-runs wait node-1 --service "$service" --own-jobs --timeout 100ms
+    run -0 --separate-stderr cx-runs wait node-1 --service other --own-jobs --timeout 100ms
+    assert_json .other_work true
 
     caxton jobs stop job
 

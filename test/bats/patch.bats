@@ -184,6 +184,7 @@ is_free_to_go() {
     text=good publish shop 1
     apt-get update -qq && apt-get install -qq shop
     echo "{user: $(id -un), ready_within: 1s, checks: {file: {exec: [/bin/sh, -c, 'grep good $apt/shop || exit 2'], interval: 1s}}}" >"$dir/node-1/etc/services/shop.yaml"
+    echo "{user: $(id -un), checks: {well: {exec: [/bin/true], interval: 1s}}}" >"$dir/node-1/etc/services/reports.yaml"
     start_daemon checks cx-health run-checks
     policy "{time: \"$(date +%R)\", reboot: never, watch: 0s}"
     text="good, too" publish shop 2 && apt-get update -qq
@@ -198,11 +199,14 @@ is_free_to_go() {
     wait_until 30 is_free_to_go
     run -1 env -u CX_CERT_DIR caxton maintenance patch --now
     assert_equal "$(caxton service status shop | jq -r .state) $(cx-drain status node-1 | jq -r .state)" "drained active"
+    assert_equal "$(caxton service status reports | jq -r .state)" active
     text=good publish shop 4
     run -75 caxton maintenance patch --now
     assert_output --partial "patching has failed on node-1"
 
+    echo good >"$apt/shop"
     run -0 caxton maintenance patch --dismiss
+    assert_equal "$(caxton service status shop | jq -r .state)" active
     run --separate-stderr caxton runs patch
     assert_json '.runs[:3] | map(.status)' '["ok","failed","ok"]'
     rm -r "$(cx-runs journal place --raw)/patch" # the cluster has a copy

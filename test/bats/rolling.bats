@@ -264,8 +264,9 @@ journal() {
 
 @test "upgrade: --dry-run plans every step and changes nothing" {
     cp "$FAKE/cluster.json" "$BATS_TEST_TMPDIR/before"
-    run --separate-stderr upgrade 0.1.1 --dry-run
+    run --separate-stderr upgrade 0.1.1 --dry-run --canary-duration 24h
     assert_success
+    assert_regex "$stderr" "watched for 24 hours; --canary-duration 2m"
     cmp "$FAKE/cluster.json" "$BATS_TEST_TMPDIR/before"
     [[ ! -e $CX_RUNS ]]
     assert_equal "$(jq -rs '[.[] | select(.step == "perform_upgrade" or .step == "upgrade_canary") | .status] | unique | join(" ")' <<<"$output")" "planned started"

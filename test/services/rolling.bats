@@ -264,6 +264,10 @@ kill_at() {
     for name in node-{1,2,3}; do
         wait_until 120 is_down_for_a_minute "$name"
     done
+    # Not even the service's own backup holds a repair.
+    start_daemon backup flock "$CX_CLUSTER_DIR/node-1/data-services/shop.data.lock" \
+        bash -c 'read -r _ < <(cx-runs announce backup); touch "$0"; sleep 600' "$shop/announced"
+    wait_until 20 test -e "$shop/announced"
 
     run -0 --separate-stderr rolling-upgrade "${quick[@]}" --to 2.0
 
@@ -301,6 +305,19 @@ is_published() { # CHECK STATUS TEXT
         'any(.checks[]; .name == $name and .status == $status and (.message | contains($text)))'
 }
 
+@test "a restart waits for the backup of its own service, but for no other work" {
+    local lock=$CX_CLUSTER_DIR/node-1/data-services/shop.data.lock held
+    start_daemon backup bash -c 'read -r _ < <(cx-runs announce backup); touch "$0"; sleep 600' "$shop/announced"
+    wait_until 20 test -e "$shop/announced"
+    rolling-restart --service shop --nodes node-1 --drain-deadline 2s
+
+    exec {held}>"$lock"
+    flock "$held"
+    run -1 rolling-restart --service shop --nodes node-1 --drain-deadline 2s
+    assert_output --partial "the backup of shop on node-1"
+    assert_log "$(turns 1)"
+}
+
 @test "step: a drained copy raises no alert, until its quiet time is over" {
     start_daemon checks cx-health run-checks
     caxton service drain shop
@@ -332,7 +349,7 @@ is_published() { # CHECK STATUS TEXT
     touch "$shop/node-1/primary"
     rm "$shop/dump"
     run -1 rolling-upgrade "${quick[@]}" --backup-command auto --to 2.0
-    assert_output --partial "no verified backup"
+    assert_output --regexp "no verified backup.*--backup-command none"
     assert_log
 }
 

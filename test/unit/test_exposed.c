@@ -13,11 +13,15 @@ static void a_turn_waits_for_the_work_that_it_could_cut_off(void **state)
     static const struct {
         const char *lease, *host;
         bool takes_majority, reboots, has_run, is_dead, is_old, waits;
+        const char *service;
     } rows[] = {
         {"cx-job.shop.a", "own", .is_old = true, .waits = true},
         {"cx-job.shop.a", "own", .has_run = true, .is_dead = true},
         {"cx-job.shop.a", "other", .reboots = true},
         {"cx-job.shop.a", "other", .takes_majority = true, .waits = true},
+        {"cx-job.shop.a", "own", .service = "shop", .waits = true},
+        {"cx-job.shopping.a", "own", .service = "shop"},
+        {"cx-work.1", "own", .service = "shop"},
         {"cx-work.1", "own", .waits = true},
         {"cx-work.1", "other", .takes_majority = true},
         {"import", "own", .has_run = true, .is_old = true, .waits = true},
@@ -30,7 +34,8 @@ static void a_turn_waits_for_the_work_that_it_could_cut_off(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        const exposed_turn turn = {"own", rows[i].takes_majority, rows[i].reboots, now_ms};
+        const exposed_turn turn = {"own", rows[i].takes_majority, rows[i].reboots, now_ms,
+                                   rows[i].service};
         CX_AUTO(cx_json_free)
         json_t *leases =
             json_pack("[{s:s, s:s, s:i, s:i, s:b, s:o}]", "name", rows[i].lease, "node_id",

@@ -37,6 +37,15 @@ static bool is_plain_command(const json_t *lease)
            cx_json_int_or_zero(lease, "pid") > 0;
 }
 
+/* A long name is cut in its lease, so the run has the say. */
+static bool is_of_service(const char *service, const char *lease_name, const json_t *run)
+{
+    CX_AUTO(cx_free) char *start = cx_format(JOB_LEASE "%s.", service);
+
+    return run != NULL ? cx_json_has_text(run, "service", service)
+                       : cx_starts_with(lease_name, start);
+}
+
 /* NULL: the turn need not wait for this lease. */
 static const char *name_work(const exposed_turn *turn, const json_t *lease, const json_t *run)
 {
@@ -44,6 +53,8 @@ static const char *name_work(const exposed_turn *turn, const json_t *lease, cons
     bool is_here = is_on_host(turn->node_id, lease, run);
 
     if (cx_json_int_or_zero(lease, "fence") == 0 || cx_lease_is_of_change(name))
+        return NULL;
+    if (turn->service != NULL && !is_of_service(turn->service, name, run))
         return NULL;
     if (cx_starts_with(name, CX_LEASE_WORK)) /* it goes on without a majority */
         return is_here ? cx_json_text_or_empty(lease, "reason") : NULL;

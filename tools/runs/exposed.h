@@ -15,6 +15,7 @@ typedef struct exposed_turn {
     bool takes_majority;
     bool reboots;
     int64_t now_ms;
+    const char *service; /* only its jobs are exposed; NULL: the work of all */
 } exposed_turn;
 
 /* leases: those that the nodes list, each with the "node_id" that lists it. runs: the newest of each name; may be NULL.

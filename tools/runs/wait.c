@@ -14,12 +14,15 @@ enum { TIMEOUT_MS = 60 * 60 * 1000, LOOK_MS = 1000, REMARK_MS = 60 * 1000 };
 
 struct wait_options {
     const char *service;
-    bool reboots;
+    bool own_jobs, reboots;
 };
 
 static const cx_option options[] = {
     {"service", CX_TEXT(struct wait_options, service), "NAME", NULL,
      "only this service changes, so the node stays in the majority"},
+    {"own-jobs", CX_FLAG(struct wait_options, own_jobs), NULL, NULL,
+     "with --service: wait only for that service's jobs; `other_work` says whether more runs "
+     "there"},
     {"reboots", CX_FLAG(struct wait_options, reboots), NULL, NULL,
      "the host may reboot: also wait for commands under any lock, until they are an hour old"},
     {0},
@@ -45,10 +48,10 @@ static bool has_answered(const cx_living *living, const char *node_id)
 }
 
 static bool find_work(const cx_run *run, const struct wait_options *option, cx_api *api,
-                      json_t **work, cx_err *err)
+                      json_t **work, bool *has_other_work, cx_err *err)
 {
     CX_AUTO(cx_living_free) cx_living living = {0};
-    CX_AUTO(cx_json_free) json_t *leases = NULL, *runs = NULL, *anywhere = NULL;
+    CX_AUTO(cx_json_free) json_t *leases = NULL, *runs = NULL, *anywhere = NULL, *all = NULL;
     exposed_turn turn = {run->args[0], .reboots = option->reboots, .now_ms = cx_wall_ms()};
     cx_runs_reach reach;
 
@@ -65,7 +68,10 @@ static bool find_work(const cx_run *run, const struct wait_options *option, cx_a
     if (json_array_size(anywhere) > 0 &&
         !cx_runs_list(api, "newest=true&limit=2000", CX_RUNS_CALL_MS, &runs, &reach, err))
         cx_remark(run, "the runs can't be read: %s", err->message);
+    all = exposed_find(&turn, leases, runs);
+    turn.service = option->own_jobs ? option->service : NULL;
     *work = exposed_find(&turn, leases, runs);
+    *has_other_work = json_array_size(all) > json_array_size(*work);
     for (size_t at = json_array_size(*work); at > 0; at--)
         if (is_caller(json_array_get(*work, at - 1)))
             json_array_remove(*work, at - 1);
@@ -123,22 +129,26 @@ static bool wait_for_work(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_api_close) cx_api *api = NULL;
     CX_AUTO(cx_json_free) json_t *work = NULL, *document = NULL, *names = json_array();
+    const struct wait_options *option = parsed;
+    bool has_other_work = false;
     const json_t *each;
     size_t at;
 
+    if (option->own_jobs && option->service == NULL)
+        return cx_fail(err, CX_USAGE, "--own-jobs goes with --service");
     if (!cx_check_id("NODE_ID", run->args[0], err) ||
         !cx_api_start(run->config_path, &config, &api, err))
         return false;
     /* No lease is held without nodes, and the turn may be their repair. */
-    if (!find_work(run, parsed, api, &work, err))
+    if (!find_work(run, option, api, &work, &has_other_work, err))
         cx_remark(run, "no node says what runs: %s", err->message);
     json_array_foreach (work, at, each)
         json_array_append(names, json_object_get(each, "work"));
     if (!await_end(run, api, work, err))
         return false;
-    document =
-        json_pack("{s:s, s:O, s:o}", "node_id", run->args[0], "waited_for", names, "waited_seconds",
-                  cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+    document = json_pack("{s:s, s:O, s:b, s:o}", "node_id", run->args[0], "waited_for", names,
+                         "other_work", has_other_work, "waited_seconds",
+                         cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
     return cx_emit(run, document, err);
 }
 

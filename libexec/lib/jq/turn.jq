@@ -202,12 +202,12 @@ def remarks:
 
 # ---- the copies of `node`
 
-# After a failure, healthy copies stay out with an unhealthy one. But they go back if the change has not begun, and in a rolling
-# run if no other copy of their service serves.
+# After a failure, healthy copies stay out with an unhealthy one, so that a proxy gets no traffic for a backend that is down. That
+# helps only if a command takes them out, another copy serves, and the change has begun.
 def may_be_put_back($in):
     .service as $service
-    | .problem or all($in | own_copies; .problem == null) or ($in | host(.node).is_touched | not)
-      or ($in.is_single or any($in | copies; .service == $service and serves) | not);
+    | .problem or .has_drain == false or all($in | own_copies; .problem == null) or ($in | host(.node).is_touched | not)
+      or (any($in | if .is_single then .published[]? | select(.node_id != $in.node).services[]? else copies end; .service == $service and serves) | not);
 
 def own:
     . as $in | host(.node) as $host | [own_copies] as $copies
@@ -220,6 +220,9 @@ def own:
        ready_seconds: ([$copies[].ready_within_seconds | numbers | floor] | [max // 0, 86400] | min),
        to_drain: [$copies[].service],
        need_no_drain: [$copies[] | select($in.by_person and has_failed and (.primary | not)).service],
+       needs_repair: ($in.by_person and any($copies[]; has_failed)),
+       without_drain: [$copies[] | select(.has_drain == false).service],
+       with_drain: [$copies[] | select(.has_drain != false).service],
        out: [$host.services[]? | select(is_out).service],
        to_await: [$copies | sort_by(.ready_within_seconds) | reverse[].service], # the checks of the others may need the slowest
        to_resume: [$copies[] | select(.is_ours).service],
