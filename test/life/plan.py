@@ -25,23 +25,30 @@ SECONDS_MAX = 3600
 HOST_NAMES = [f"node-{number}" for number in range(1, HOSTS_MAX + 1)]
 
 
+def common_counts(kinds):
+    return set.intersection(*(set(KINDS[name].hosts) for name in kinds))
+
+
 def deal_kinds(seed, by):
-    """Two kinds. Seeds take them in turn from a shuffled deck, so that a few seeds in a row have all kinds."""
+    """Two kinds. Seeds take them in turn from a shuffled deck, so that a few seeds in a row have all kinds. Odd seeds get those
+    that one host can do."""
     deck = sorted(name for name, kind in KINDS.items() if kind.by == by)
-    round_number, turn = divmod(seed - 1, (len(deck) + 1) // 2)
+    half = (len(deck) + 3) // 4
+    round_number, turn = divmod(seed - 1, 2 * half)
     rng = random.Random(f"{by} {round_number}")
     while True:
         rng.shuffle(deck)
-        pairs = list(zip(deck[::2], [*deck[1::2], deck[0]], strict=False))
-        if all(set(KINDS[first].hosts) & set(KINDS[second].hosts) for first, second in pairs):
-            return pairs[turn]
+        cards = (deck * 2)[:4 * half]
+        pairs = sorted(zip(cards[::2], cards[1::2], strict=True), key=lambda pair: 1 not in common_counts(pair))
+        if all(common_counts(pair) for pair in pairs) and 1 in common_counts(pairs[half - 1]):
+            return pairs[turn // 2 + turn % 2 * half]
 
 
 def draw(seed):
-    """A seed has only four kinds, so that each pair of them is likely to meet."""
+    """A seed has only four kinds, so that each pair of them is likely to meet. Most users have one host, and so has each odd seed."""
     rng = random.Random(seed)
     kinds = [*deal_kinds(seed, "operator"), *deal_kinds(seed, "world")]
-    count = rng.choice([count for count in [1, 2, 2, 3, 3, 3, 3, 4] if all(count in KINDS[name].hosts for name in kinds)])
+    count = 1 if seed % 2 else rng.choice([count for count in [2, 2, 3, 3, 3, 3, 4] if count in common_counts(kinds)])
     hosts = HOST_NAMES[:count]
     unused = rng.sample(kinds, len(kinds))
     steps, began, busy_until, host = [], 0, 0, rng.choice(hosts)
