@@ -185,7 +185,7 @@ recipe_of() {
     run -0 --separate-stderr as_user node-2 "sudo $command --yes"
     output=${lines[-1]} assert_json .detail.outcome ended
     on node-2 bash -c "head -c 10M /dev/zero >$logs/room && rm $logs/room"
-    wait_until 120 has_come /disk "[RESOLVED] disk_space_low node-2"
+    wait_until 120 has_come /disk "[RESOLVED] filesystem_full node-2"
 }
 
 @test "runbooks: copies in a home directory that only its owner can enter do their work, and timers name the originals" {
