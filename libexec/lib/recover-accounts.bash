@@ -85,11 +85,12 @@ join_groups() {
     local group members name
     while IFS=: read -r group _ _ members; do
         for name in ${members//,/ }; do
+            [[ $name != caxton?(-*) ]] || continue
             getent passwd -- "$name" >/dev/null || continue
             [[ " $(id -nG -- "$name") " != *" $group "* ]] || continue
             tool usermod --append --groups "$group" -- "$name" &>/dev/null || lack_account "user $name"
         done
-    done < <(grep -sE '^[^-+#:][^:]*:[^:]*:[0-9]+:.' "$kept/work/etc/group" | grep -v ':caxton[^:]*$' || true)
+    done < <(grep -sE '^[^-+#:][^:]*:[^:]*:[0-9]+:.' "$kept/work/etc/group" || true)
 }
 
 # give_ranges: the files of a user's containers have these numbers.

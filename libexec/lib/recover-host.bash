@@ -57,13 +57,19 @@ name_some() {
 
 # ---- before anything is changed
 
-# look_at_rest: a backup that the team has turned off is out of date, so it is only named.
+# was_rest_on: a backup that the team has turned off is out of date. The node's backup has the descriptions of its own time, so a
+# later backup of the rest counts without one.
+was_rest_on() {
+    [[ -d $old_host/config && -z $(described "$rest" '.backup.rest_of_host // empty') ]] || return 0
+    [[ -z $(described "$rest" .name) && $backup_id > $(jq -r '.backups[] | select(.name == null).id' "$recovering") ]]
+}
+
 look_at_rest() {
     kept=$(jq -r .kept "$recovering") facts=$scratch/old-host.json
     ! jq -e .data_only "$recovering" >/dev/null || option[data_only]=true
     owns_host && choose_backup "$rest" || return 0
     ! is_given_up "$rest" || is_listed "done" consent || return 0
-    [[ ! -d $old_host/config || -n $(described "$rest" '.backup.rest_of_host // empty') ]] || return 0
+    was_rest_on || return 0
     if ! tool cx-backup dump "$backup_id" cx-service/host.json "${backup_options[@]:1}" --component description --config /dev/null \
         >"$facts" 2>/dev/null; then
         give_up invalid "backup $backup_id does not say what the lost host had: $(<"$scratch/reason")" "--at TIME takes an earlier backup"

@@ -177,11 +177,13 @@ add_lines() {
         printf "%s\n" "$lines" >>"$1"' add_lines "$1"
 }
 
-# list_old_hosts: prints the lines of the old /etc/hosts that give a name which this host does not know, and are not about the old machine.
+# list_old_hosts: prints the lines of the old /etc/hosts that give a name which this host does not know. A name of the old machine's
+# own address gets this one's.
 list_old_hosts() {
-    awk -v lost=" $(list_lost_addresses | xargs) " '{line = $0; sub(/#.*/, "")}
+    awk -v lost=" $(list_lost_addresses | xargs) " -v here="$(hostname -I | cut -d ' ' -f 1)" '{line = $0; sub(/#.*/, "")}
         FILENAME == "/etc/hosts" {for (i = 2; i <= NF; i++) known[$i]; next}
-        NF > 1 && $1 !~ /^(127\.0\.1\.1|f[ef]0.*)$/ && !index(lost, " " $1 " ") {
+        index(lost, " " $1 " ") {$1 = here ? here : "127.0.0.1"; line = $0}
+        NF > 1 && $1 !~ /^(127\.0\.1\.1|f[ef]0.*)$/ {
             for (i = 2; i <= NF; i++) if (!($i in known) && $i !~ /^(localhost|ip6-)/) {print line; break}}' /etc/hosts "$kept/old/etc/hosts"
 }
 

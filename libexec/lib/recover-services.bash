@@ -214,8 +214,12 @@ report_undescribed() {
     backup_repo=${backup_repo//"$scratch/credentials"/"${option[credentials_file]-}"}
     printf -v command '%q ' caxton restore "$backup_id" --repo "${backup_repo//"$kit_dir"/$opened}" \
         --identity "${backup_identity/#"$kit_dir"/$opened}" --trusted-key "$keys" --target /srv/restored
-    add_missing "backup $1" "no service of this host describes it${paths:+: $paths}" \
-        "sudo caxton backup kit open KIT --passphrase-file FILE --output $opened && sudo ${command% }; sudo rm -r $opened"
+    command="sudo caxton backup kit open KIT --passphrase-file FILE --output $opened && sudo ${command% }; sudo rm -r $opened"
+    if [[ $1 == "$rest" ]]; then
+        add_note "The backup of the rest of the host was turned off, so its last one was not restored. To look into it: $command"
+    else
+        add_missing "backup $1" "no service of this host describes it${paths:+: $paths}" "$command"
+    fi
     note_done "service $1"
 }
 

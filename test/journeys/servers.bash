@@ -71,6 +71,7 @@ build_server() {
     local log=$BATS_FILE_TMPDIR/build.log
     new_bare_machine node-1 ops "$@"
     { run_server node-9 client && run_server node-1 build; } &>"$log" || fail "$(tail -n 40 "$log")"
+    echo 10.0.0.1 own.example.org >>"$MACHINES/node-1/etc/hosts"
     run_server node-9 visit 10.0.0.1 >"$BATS_FILE_TMPDIR/visit"
 }
 
@@ -154,6 +155,8 @@ assert_server_is_back() {
     assert_same_visit
     as_admin 'sudo true && caxton config history' >&2
     assert_equal "$(on node-2 id -u admin) $(on node-2 cat /etc/hostname)" "1000 node-2"
+    assert_regex "$(on node-2 getent hosts own.example.org)" '^10.0.0.2 '
+    assert_regex "$(on node-2 id -nG ops)" ' caxton( |$)'
 }
 
 # lose_and_recover SERVICE…: the whole story.
