@@ -149,8 +149,8 @@ patch_now() {
     wait_until 60 has_paged 'redis is failing.*MISCONF'
     wait_until 60 has_warned 'worker.service keeps ending'
     run as_user node-1 'sudo caxton runbook service-down websites --dry-run'
-    assert_output --partial 'worker.service: KeyError: SECRET_KEY'
-    assert_output --partial 'the last line of /var/log/nginx/error.log'
+    assert_output --regexp '/var/log/nginx/error.log: .*127.0.0.1:3000'
+    assert_output --partial 'the program behind it does not answer; worker.service fails: KeyError: SECRET_KEY'
 
     on node-1 bash -ec 'systemctl stop "client-*" worker; systemctl start shop; systemctl restart postgresql; chmod 750 /var/lib/redis; redis-cli bgsave'
 }
