@@ -83,15 +83,17 @@ static bool is_under_way(const char *config_path, const char *id)
     return journal_load_run(&lookup, id, &found, &ignored) && found.is_running;
 }
 
+/* A run releases its lock a moment after its end, so the wait begins anew whenever it is found under way. */
 static bool check_patience(const cx_run *run, const struct queue_options *option,
-                           const json_t *rival, cx_err *err)
+                           const json_t *rival, int64_t *since_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *text = queue_describe_lease(rival);
 
-    if (cx_now_ms() - run->started_ms < option->wait_ms ||
-        (option->behind != NULL && is_under_way(run->config_path, option->behind)))
+    if (cx_now_ms() - *since_ms < option->wait_ms)
         return true;
-    return cx_fail(err, CX_BUSY, "%s", text) || cx_hint(err, "%s", option->hint);
+    *since_ms = cx_now_ms();
+    return (option->behind != NULL && is_under_way(run->config_path, option->behind)) ||
+           cx_fail(err, CX_BUSY, "%s", text) || cx_hint(err, "%s", option->hint);
 }
 
 /* Returns when the lock is free, and all who came earlier have had it. *holder keeps our place, if we had to wait. */
@@ -104,7 +106,7 @@ static bool await_turn(const cx_run *run, const struct queue_options *option, pi
     CX_AUTO(cx_free) char *reason = cx_format("%s for %s", lock, option->reason);
     CX_AUTO(cx_free) char *place = NULL;
     char unique[CX_ULID_SIZE];
-    int64_t next_remark_ms = 0;
+    int64_t next_remark_ms = 0, since_ms = run->started_ms;
     const json_t *rival;
 
     cx_ulid(cx_wall_ms(), unique);
@@ -113,7 +115,7 @@ static bool await_turn(const cx_run *run, const struct queue_options *option, pi
         CX_AUTO(cx_json_free) json_t *latest = NULL;
         cx_err ignored;
 
-        if (!check_patience(run, option, rival, err))
+        if (!check_patience(run, option, rival, &since_ms, err))
             return false;
         if (*holder == 0)
             (void)!queue_start_holder(place, reason, holder,
