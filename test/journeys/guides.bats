@@ -255,6 +255,7 @@ setup_file() {
     on_all "printf '%s\n' '#!/bin/sh' 'curl -fsS -d \"\$(id -un) \$1\" $HOOK/import' | install /dev/stdin /usr/local/bin/import"
     typed node-1 "Describe a job"
     typed node-1 "Check it"
+    typed node-1 "Choose what wakes you"
     typed node-1 "Pause and stop"
     end_guide
 }
