@@ -155,7 +155,6 @@ assert_server_is_back() {
     assert_same_visit
     as_admin 'sudo true && caxton config history' >&2
     assert_equal "$(on node-2 id -u admin) $(on node-2 cat /etc/hostname)" "1000 node-2"
-    assert_regex "$(on node-2 getent hosts own.example.org)" '^10.0.0.2 '
     assert_regex "$(on node-2 id -nG ops)" ' caxton( |$)'
 }
 
@@ -168,5 +167,6 @@ lose_and_recover() {
     recover 0 --yes
     validate_schema recover "$(jq -c 'del(.detail, .phase, .run_id, .status, .step, .time)' <<<"$output")"
     compare_trees
+    assert_regex "$(on node-2 getent hosts own.example.org)" '^10.0.0.2 ' # these machines get a new /etc/hosts at each boot
     assert_server_is_back
 }
