@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # kill -9 at every durable step of create, prune and restore run: the repository is whole, the node's data is
 # old or new, and a rerun finishes.
+# bats file_tags=long
 
 load common
 load backup-age
@@ -64,7 +65,6 @@ verifies() {
     ((crash_count > 15))
 }
 
-# bats test_tags=long
 @test "create: killed at any step of a later backup, the earlier one stays whole" {
     small_node
     CRASH_CALLS="syncfs renameat unlink" # each file is fsynced just before its renameat

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2030,SC2031 # each test is a process of its own, with its own $url
 # cx-ca serve and tokens: hosts join once, certificates are renewed, everybody else is refused.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 

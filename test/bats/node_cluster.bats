@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-node run: several nodes, each with a stand-in for its gossip agent. Messages find their way.
+# bats file_tags=long
 
 load common
 load fake
@@ -56,7 +57,6 @@ setup_file() {
     done
 }
 
-# bats test_tags=long
 @test "an error that came through another node names the node where it happened" {
     nodes_up 1 2
     echo 'queue_max: 1' >>"$BATS_TEST_TMPDIR/node-2/config.yaml"
@@ -97,7 +97,6 @@ END
         sort | uniq -c | sed 's/^ *//'
 }
 
-# bats test_tags=long
 @test "messages that come at once travel together, and a refused one is refused alone" {
     nodes_up 1 2
     echo 'queue_max: 45' >>"$BATS_TEST_TMPDIR/node-2/config.yaml"

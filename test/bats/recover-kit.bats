@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The recovery kit for the cluster, on two real nodes with a directory as the storage. The cluster is the file's.
+# bats file_tags=long
 
 load common
 load sshd
@@ -103,7 +104,6 @@ by_hand() {
     done
 }
 
-# bats test_tags=long
 @test "kit open: a wrong passphrase, a kit that was cut and a directory in use change nothing" {
     kit kit.age --retire-old &>/dev/null
     run --separate-stderr cx-backup kit open kit.age --passphrase-file - --output open <<<'another one'
@@ -117,7 +117,6 @@ by_hand() {
     [[ ! -e team/kit.json ]]
 }
 
-# bats test_tags=long
 @test "a second kit keeps the identity or adds one; only --retire-old ends earlier kits" {
     local first
     on 1 cx-config apply team --force >/dev/null
@@ -154,7 +153,6 @@ by_hand() {
     assert_json '[.ok, .verified]' '[true,false]'
 }
 
-# bats test_tags=long
 @test "without an owner's certificate the CA's key signs; another host gets a kit for itself alone" {
     mkdir empty
     on 1 cx-config apply team --force >/dev/null
@@ -168,7 +166,6 @@ by_hand() {
     assert_json .kit_on_host "$PWD/own.age"
 }
 
-# bats test_tags=long
 @test "the kit has the key and the host key of an SFTP server" {
     start_sshd
     # Secrets have an access list, which ssh itself would refuse.
@@ -239,7 +236,6 @@ by_hand() {
     wait_until 20 kit_has_keys true
 }
 
-# bats test_tags=long
 @test "by hand: a signing key without a proof of that node is refused" {
     on 1 cx-config apply team --force >/dev/null
     kit kit.age --retire-old &>/dev/null

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-runs: the runs that three real nodes keep, and the journals of procedures among them.
+# bats file_tags=long
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # `caxton setup` with options, on a local cluster. test/journeys/first-cluster.bats has the questions, SFTP and real hosts.
+# bats file_tags=long
 
 load common
 
@@ -100,7 +101,6 @@ refused() {
     assert_json '.values.alerts | [.actions.page_oncall.type, .heartbeat.every]' '["slack","5m"]'
 }
 
-# bats test_tags=long
 @test "setup: the same receiver keeps its token, and a local file that hides the answer is a problem" {
     local hiding
     serve receiver http
@@ -118,7 +118,6 @@ refused() {
     grep -q 'Bearer hush' received
 }
 
-# bats test_tags=long
 @test "setup: a bucket is tried and gets backups; a directory replaces it, and is said to be on the host" {
     serve s3-mock
     printf '%s\r\n' 'aws_access_key_id = key' 'aws_secret_access_key = hush' >keys

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Many watchers: real gossip agents, stand-ins for the nodes, one receiver.
+# bats file_tags=long
 
 load common
 load fake
@@ -191,7 +192,6 @@ sorted_pages() {
     assert_equal "$(pages)" $'firing disk node-2\nresolved disk node-2'
 }
 
-# bats test_tags=long
 @test "what a dead watcher could not tell is told by another, and not again when it comes back" {
     three
     stop_daemon receiver
@@ -218,7 +218,6 @@ restart_agent() {
     ask "node-$1" join "$(<"$BATS_TEST_TMPDIR/node-$2/address"):7946" >/dev/null
 }
 
-# bats test_tags=long
 @test "a watcher whose gossip agent is dead keeps quiet while others tell, and tells when nobody does" {
     local fired ended
     three
@@ -331,7 +330,6 @@ all_come_once() {
     wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
 }
 
-# bats test_tags=long
 @test "a receiver that all hosts get at the same moment hears once of what fires already" {
     three "$ONLY_LOG" 1 2 3
     disks 95
@@ -345,20 +343,17 @@ all_come_once() {
     assert_equal "$(pages | sort)" "$ALL_FIRE"
 }
 
-# bats test_tags=long
 @test "an alert that only one host's policy has is sent by that host" {
     three 's/disk_usage > 80%/cpu_usage > 99%/; s/name: disk/name: cpu/' 1 2
     all_come_once
 }
 
-# bats test_tags=long
 @test "hosts that can't read the receiver's secret leave the alerts to one that can" {
     three "s,url: [^}]*,url_file: $BATS_TEST_TMPDIR/missing," 1 2
     disks 95
     wait_until 20 disks_came
 }
 
-# bats test_tags=long
 @test "what hosts can't send, as their way to the receiver is down, another host sends" {
     three "s,url: [^}]*,url: 'http://$(free_loopback):$(free_port)/'," 1 2
     disks 95
@@ -370,7 +365,6 @@ all_come_once() {
     disks_came
 }
 
-# bats test_tags=long
 @test "another host reports a host that can't deliver, once, and the all-clear comes from that host itself" {
     local way
     way=$(free_loopback):$(free_port)
@@ -403,14 +397,12 @@ old_watchers() {
     done
 }
 
-# bats test_tags=long
 @test "beside old watchers that only write to their log, every alert arrives once" {
     old_watchers 2 3
     three "$ONLY_LOG" 2 3
     all_come_once
 }
 
-# bats test_tags=long
 @test "beside old watchers with the receiver, every alert arrives once; they send when the new one is gone" {
     old_watchers 2 3
     three
@@ -422,7 +414,6 @@ old_watchers() {
     wait_until 90 disks_came
 }
 
-# bats test_tags=long
 @test "an upgrade of one watcher after the other repeats nothing, and the end is told" {
     local number
     old_watchers 1 2 3

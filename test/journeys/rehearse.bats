@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/rehearsal.md: node-1 lives, node-9 is its SFTP storage, and node-8 is the spare.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 load compose
@@ -129,7 +129,6 @@ start_slow_rehearsal() {
     wait_until 200 on "$spare" pgrep -fx 'sleep 600'
 }
 
-# bats test_tags=night
 @test "nothing stays after Ctrl-C, kill -9 or a power cut" {
     local signal
     new_spare node-7
@@ -152,7 +151,6 @@ start_slow_rehearsal() {
     power_off "$spare"
 }
 
-# bats test_tags=night
 @test "on a terminal a rehearsal asks for the passphrase and names a failing check; a host that can't isolate refuses" {
     list_spare >"$BATS_FILE_TMPDIR/spare"
     on "$spare" touch /etc/broken
@@ -167,7 +165,6 @@ start_slow_rehearsal() {
     is_spare_as_before
 }
 
-# bats test_tags=night
 @test "no job, cron line, timer or mail of a rehearsal runs or stays, and a directory as storage does not change" {
     local before
     on node-9 tar -c -C /home/backups caxton | on "$spare" bash -ec 'mount -t tmpfs disk /mnt && tar -x -C /mnt'
@@ -220,7 +217,6 @@ add_second_host() {
     back_up node-1
 }
 
-# bats test_tags=night
 @test "a host without the CA is rehearsed from S3, with Compose and PostgreSQL, and the spare then replaces it" {
     local before
     [[ -x $BASE_DISK/usr/bin/docker ]] || skip "this Debian has no docker compose"
