@@ -18,7 +18,7 @@ measure() {
     local round began restic="RESTIC_PASSWORD=word /var/tmp/restic --quiet --repo sftp:backups@10.0.0.9:restic"
     build_server
     set_up_server nginx postgresql redis
-    install "$RESTIC" "$MACHINES/node-1/var/tmp/restic"
+    install "${RESTIC:?}" "$MACHINES/node-1/var/tmp/restic"
     install -D -m 600 "$BATS_FILE_TMPDIR/visitor" "$MACHINES/node-1/root/.ssh/id_ed25519"
     on node-1 bash -ec "ssh-keyscan 10.0.0.9 >/root/.ssh/known_hosts; $restic init; $restic backup --one-file-system /; cx-backup create --service rest-of-host"
     for round in {1..5}; do
