@@ -265,6 +265,7 @@ kill_at() {
         wait_until 120 is_down_for_a_minute "$name"
     done
     # Not even the service's own backup holds a repair.
+    mkdir -p "$CX_CLUSTER_DIR/node-1/data-services"
     start_daemon backup flock "$CX_CLUSTER_DIR/node-1/data-services/shop.data.lock" \
         bash -c 'read -r _ < <(cx-runs announce backup); touch "$0"; sleep 600' "$shop/announced"
     wait_until 20 test -e "$shop/announced"
