@@ -26,6 +26,12 @@ start_mirror() {
     wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/3142'
 }
 
+# The way to the mirror lies outside the machines' network, so it does not end with that.
+teardown_file() {
+    [[ -z ${MACHINES-} ]] || end_network
+    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR end_daemons
+}
+
 # new_bare_machine NAME USER [SUITE]: USER has sudo, and the visitor's key. The package lies in the home directory.
 new_bare_machine() {
     local disk log=$BATS_FILE_TMPDIR/prepare.log
