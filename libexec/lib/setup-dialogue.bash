@@ -75,6 +75,19 @@ settle() {
     done
 }
 
+# settle_each OPTION FUNCTION LABEL NOTHING VALUE…: settles each value that the option has given. Without the option, it asks until the
+# answer is empty. NOTHING: the word for no answer.
+settle_each() {
+    local each reply=more
+    for each in "${@:5}"; do
+        option[$1]=$each
+        settle "$1" "$2" "$3 [$4]: "
+    done
+    while [[ -z ${given[$1]-} && -n $reply ]]; do
+        settle "$1" "$2" "$3 [no more]: "
+    done
+}
+
 # ---- files
 
 # read_clean FILE: prints it without a byte order mark, empty lines, and blanks around the lines. `-` is stdin.

@@ -58,15 +58,9 @@ take_exclusion() {
 }
 
 ask_what_to_leave_out() {
-    local path paths=() reply=more
+    local paths=()
     IFS=, read -ra paths <<<"${option[leave_out]}"
-    for path in "${paths[@]}"; do
-        option[leave_out]=$path
-        settle leave_out take_exclusion "Leave out [nothing]: "
-    done
-    while [[ -z ${given[leave_out]-} && -n $reply ]]; do
-        settle leave_out take_exclusion "Leave out [no more]: "
-    done
+    settle_each leave_out take_exclusion "Leave out" nothing "${paths[@]}"
 }
 
 # ask_about_rest IS_FIRST_SET_UP: without a person, a cluster that has backups already gets no larger ones unasked.

@@ -108,16 +108,10 @@ offer_websites() {
 }
 
 ask_about_websites() {
-    local url urls=() reply=more
+    local urls=()
     ! ${option[no_websites]} || return 0
     explain "Which websites are watched? You are paged when one fails, or its certificate is about to end."
     is_guest || offer_websites
     IFS=, read -ra urls <<<"${option[website]}"
-    for url in "${urls[@]}"; do
-        option[website]=$url
-        settle website take_website "Website [none]: "
-    done
-    while [[ -z ${given[website]-} && -n $reply ]]; do
-        settle website take_website "Website [no more]: "
-    done
+    settle_each website take_website Website none "${urls[@]}"
 }
