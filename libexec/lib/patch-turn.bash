@@ -97,7 +97,7 @@ list_concerned() {
     stale=$(list_stale_units) upgraded=$(jq -r '.updates[]?' <<<"${step_detail["patch/download/$own"]:-null}")
     list_descriptions "$own" | jq -r '.[] | select(.units != []) | "\(.name) \(.package // "-") \(.units | join(" "))"' |
         while read -r name package units; do
-            ! grep -qxF -e "$package" <<<"$upgraded" || echo "$name"
+            if grep -qxF -e "$package" <<<"$upgraded"; then echo "$name"; fi
             # shellcheck disable=SC2086 # a list of units
             for unit in $(systemctl show --property=Id,ConsistsOf --value -- $units); do
                 if grep -qxF -e "$unit" <<<"$stale" || systemctl is-failed --quiet -- "$unit"; then echo "$name"; fi
@@ -174,7 +174,7 @@ on_failure() {
     [[ $step != download ]] || return 0
     [[ $step != reboot ]] || cancel_after_boot cx-patch-resume cx-start-units
     if [[ -z $(list_broken) ]]; then
-        ! put_back || rm -f "$notes/out"
+        if put_back; then rm -f "$notes/out"; fi
         return 0
     fi
     end_silences "$own"

@@ -66,7 +66,7 @@ was_rest_on() {
 
 look_at_rest() {
     kept=$(jq -r .kept "$recovering") facts=$scratch/old-host.json
-    ! jq -e .data_only "$recovering" >/dev/null || option[data_only]=true
+    if jq -e .data_only "$recovering" >/dev/null; then option[data_only]=true; fi
     owns_host && choose_backup "$rest" || return 0
     ! is_given_up "$rest" || is_listed "done" consent || return 0
     was_rest_on || return 0

@@ -215,15 +215,15 @@ static char *make_text(const json_t *notices, bool with_links, size_t size_max)
     json_t *notice;
 
     json_array_foreach (sorted, at, notice) {
-        CX_AUTO(cx_buffer_free) cx_buffer whole = {0};
+        CX_AUTO(cx_buffer_free) cx_buffer full_notice = {0};
 
-        add_notice(&whole, notice, "\n", true);
+        add_notice(&full_notice, notice, "\n", true);
         if (with_links && has_link(notice))
-            cx_buffer_addf(&whole, "\n%s", text_of(notice, "link"));
+            cx_buffer_addf(&full_notice, "\n%s", text_of(notice, "link"));
         cx_buffer_add_text(&text, at > 0 ? "\n\n" : "");
-        if (text.size + whole.size + (json_array_size(sorted) - at - 1) * LINE_MAX_BYTES <=
+        if (text.size + full_notice.size + (json_array_size(sorted) - at - 1) * LINE_MAX_BYTES <=
             size_max)
-            cx_buffer_add(&text, whole.data, whole.size);
+            cx_buffer_add(&text, full_notice.data, full_notice.size);
         else
             add_headline(&text, notice);
     }
