@@ -98,10 +98,8 @@ bool cx_advise_rights(cx_err *err, const char *path)
         return cx_hint(err, "log in again: this session is older than your place in the group %s",
                        our_group);
     if (group_may(barrier, &info))
-        return cx_hint(err,
-                       "members of the group %s have this right; as root: usermod -aG %s %s; then "
-                       "log in again",
-                       our_group, our_group, user->pw_name);
+        return cx_hint(err, "use sudo; or join the group: sudo usermod -aG %s %s, and log in again",
+                       our_group, user->pw_name);
     if (is_in_own_folder(barrier))
         return cx_hint(err, "as root: chown %s %s", user->pw_name, barrier);
     if (user->pw_uid < USERS_FIRST)

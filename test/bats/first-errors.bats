@@ -163,7 +163,7 @@ hints() {
 @test "who is not in the group is told how to get into it, and who is but for this session, to log in again" {
     make_host
     configure_host
-    local join="members of the group caxton have this right; as root: usermod -aG caxton alice; then log in again"
+    local join="use sudo; or join the group: sudo usermod -aG caxton alice, and log in again"
     hints 4321:4321 "cx-gossip members" "$join"
     hints 4321:4321 "cx-agents list" "$join"
     hints 4321:4321 "cx-config show" "$join"
