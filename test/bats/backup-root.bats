@@ -215,3 +215,12 @@ has_taken_keys() {
     assert_equal "$(backup_ids "$repo")" "$id"
     assert_equal "$("${squashed[@]}" cx-backup dump config/config.yaml)" "$(<"$CX_CONFIG")"
 }
+
+@test "backup now without root ends at the first refusal, and names root" {
+    mkdir -p "$node/etc/services"
+    echo "backup: {paths: [$PWD/bin]}" >"$node/etc/services/shop.yaml"
+    run --separate-stderr as_node cx-backup create --all-names
+    assert_error permission
+    assert_regex "$stderr" 'root|sudo'
+    refute_regex "$stderr" shop
+}

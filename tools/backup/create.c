@@ -346,6 +346,9 @@ static bool create_all(cx_run *run, struct create_options option, const cx_confi
     const json_t *service;
     size_t at;
 
+    /* Without sudo, each service would only repeat this error. */
+    if (!has_node && err->code == CX_PERMISSION && geteuid() != 0)
+        return false;
     if (has_node && run->table && !cx_emit(run, node, err))
         return false;
     option.all_names = true;
