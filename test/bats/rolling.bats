@@ -478,6 +478,12 @@ failed_at() {
     validate_schema --lines procedure-record
 }
 
+@test "add-node: where ssh refuses, it names the way without ssh" {
+    printf '#!/bin/sh\necho "Permission denied (publickey)." >&2\nexit 255\n' >"$CX_REMOTE"
+    run ! "$CX_ROOT/libexec/add-node" node-8 --url https://127.0.0.1:1 --yes
+    assert_output --partial "sudo caxton bootstrap here prints a line to run on that host"
+}
+
 @test "restart: a command that does nothing is noticed, and the node is put back to work" {
     run --separate-stderr rolling-restart --restart-command true --start-timeout 1s
     assert_failure 1

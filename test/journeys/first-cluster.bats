@@ -199,7 +199,9 @@ bring_back() {
 
     new_machines node-2
     put_off_timers node-2
-    as_user node-2 "$join_line"
+    enter node-2 "$join_line"
+    await_end
+    assert_output --regexp "this host's databases.*On the first host:[[:space:]]+sudo caxton setup"
     wait_until 180 are_recoverable node-1 2
     run -77 as_user node-2 'sudo caxton setup --yes'
     assert_output --partial "on the first host"
