@@ -75,16 +75,16 @@ list_repos() {
           else . end' "$scratch/kit.json"
 }
 
-# list_present_repos: prints the options for the destinations as they are now, one word a line.
-list_present_repos() {
-    list_repos "" | sed 's/^/--repo\n/'
+# list_repo_options [AS_OF]: prints the same as options, one word a line.
+list_repo_options() {
+    list_repos "$@" | sed 's/^/--repo\n/'
 }
 
 # say_harm: comes before the survey, which fails where an intruder has left nothing. With --as-of, only earlier harm matters: the
 # time may be from the page of another host. A key that may not list versions is no reason to stop.
 say_harm() {
     local line repos as_of_seconds=null
-    mapfile -t repos < <(list_present_repos | grep -B 1 --no-group-separator '^s3://')
+    mapfile -t repos < <(list_repo_options "" | grep -B 1 --no-group-separator '^s3://')
     ((${#repos[@]})) || return 0
     [[ -z ${option[as_of]-} ]] || as_of_seconds=$(date -ud "${option[as_of]}" +%s.%N 2>/dev/null) || return 0
     { cx-backup history --config /dev/null "${repos[@]}" --cluster "$(kit_value cluster)" ${option[node_id]:+--node-id "${option[node_id]}"} --json || true; } 2>/dev/null |
@@ -124,7 +124,7 @@ survey_storage() {
 # survey_present: prints the survey of the bucket as it is now, if it can be read.
 survey_present() {
     local repos
-    mapfile -t repos < <(list_present_repos)
+    mapfile -t repos < <(list_repo_options "")
     mkdir -p "$scratch/present"
     cx-backup survey --kit-dir "$kit_dir" --output "$scratch/present" "${repos[@]}" --json 2>/dev/null || true
 }

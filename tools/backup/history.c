@@ -28,28 +28,28 @@ static const cx_option options[] = {
 static json_t *describe_harm(const cx_repo *repo, const cx_harm *harm)
 {
     CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "%s", "");
-    char began[CX_TIME_TEXT_SIZE], whole[CX_TIME_TEXT_SIZE], until[CX_TIME_TEXT_SIZE];
+    char harmed_at[CX_TIME_TEXT_SIZE], whole_at[CX_TIME_TEXT_SIZE], kept_until[CX_TIME_TEXT_SIZE];
     cx_s3_rules rules = {0};
     cx_err ignored;
 
     (void)!cx_s3_read_rules(cx_dest_bucket(repo->dest), prefix, &rules, &ignored);
-    cx_time_text(harm->began_ms, began);
-    cx_time_text(harm->whole_ms, whole);
-    cx_time_text(harm->whole_ms + rules.days * day_ms, until);
+    cx_time_text(harm->began_ms, harmed_at);
+    cx_time_text(harm->whole_ms, whole_at);
+    cx_time_text(harm->whole_ms + rules.days * day_ms, kept_until);
     return json_pack(
         "{s:o, s:s, s:s, s:s, s:s?, s:o}", "repo", cx_json_text(cx_dest_name(repo->dest)),
-        "node_id", repo->node_id, "harmed_at", began, "whole_at", whole, "kept_until",
-        rules.days > 0 ? until : NULL, "message",
+        "node_id", repo->node_id, "harmed_at", harmed_at, "whole_at", whole_at, "kept_until",
+        rules.days > 0 ? kept_until : NULL, "message",
         json_sprintf(
             "objects of %s were removed or replaced from %.19sZ on. Its backups were last whole at "
             "%.19sZ, which need not be before the break-in. The bucket keeps that state %s%.*s. "
             "Replace the storage's key, and bring each host back with `sudo caxton recover "
             "--kit KIT --credentials-file NEW_KEYS --as-of %s`",
-            repo->node_id, began, whole,
+            repo->node_id, harmed_at, whole_at,
             rules.days > 0   ? "until "
             : rules.is_known ? "for good"
                              : "as long as its lifecycle rule says",
-            rules.days > 0 ? 10 : 0, until, whole));
+            rules.days > 0 ? 10 : 0, kept_until, whole_at));
 }
 
 /* Returns the known backups without those whose loss is confirmed; NULL: there is nothing to look for. New reference. */
