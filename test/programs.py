@@ -30,6 +30,7 @@ OPTIONAL = {
     # These come with the services that share/services describes.
     "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
     "pg_conftool", "pg_ctl", "pg_createcluster", "mariadb", "mariadbd", "mariadb-dump", "mariadb-install-db", "my_print_defaults",
+    "nginx", "apache2ctl", "sshd", "iptables", "netfilter-persistent",  # asked about their own settings, where a host has them
     "debconf-set-selections", "postconf", "mailq", "ssh-keygen",  # run on the machines of test/journeys
 }
 
@@ -171,6 +172,8 @@ def packages_of(programs):
 
 def main():
     sources = lines_of("scripts/shell-files") + lines_of("scripts/sources", "tools/*.c", "lib/*.c")
+    # These run on the machines of the journeys, and install their own packages there.
+    sources = [path for path in sources if not path.startswith("test/journeys/servers/")]
     found = read_all(sources)
     essential = {line.split()[0] for line in lines_of("dpkg-query", "-W", "-f", "${Package} ${Essential}\n") if line.endswith(" yes")}
     ours = {"caxton"} | {os.path.basename(path) for path in sources if path.startswith(("libexec/", "scripts/", "runbooks/"))}

@@ -111,7 +111,7 @@ set_up_server() {
 lose_server() {
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     { on node-1 dpkg --verify || true; } | sed -E 's,^[^/]*,,; s,^/(s?bin|lib)/,/usr&,' >"$BATS_FILE_TMPDIR/changed"
-    python3 "$CX_ROOT/test/journeys/trees.py" list "$MACHINES/node-1" >"$BATS_FILE_TMPDIR/tree"
+    "$CX_ROOT/test/journeys/trees.py" list "$MACHINES/node-1" >"$BATS_FILE_TMPDIR/tree"
     as_user node-1 'sudo caxton backup create --all-names --wait 10m' >&2
     power_off node-1
 }
@@ -149,7 +149,7 @@ assert_same_visit() {
 compare_trees() {
     local started
     started=$(jq -rs 'first(.[] | select(.step == "restore_all_services")).time | sub("\\..*"; "Z") | fromdate' "$BATS_FILE_TMPDIR/recovery")
-    run -0 python3 "$CX_ROOT/test/journeys/trees.py" compare "$BATS_FILE_TMPDIR/tree" "$MACHINES"/node-{1,2} "$BATS_FILE_TMPDIR/changed" "$started"
+    run -0 "$CX_ROOT/test/journeys/trees.py" compare "$BATS_FILE_TMPDIR/tree" "$MACHINES"/node-{1,2} "$BATS_FILE_TMPDIR/changed" "$started"
     assert_output ""
 }
 

@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Compares the files of a lost machine with those of the one that has replaced it.
 
     trees.py list ROOT            prints the tree as JSON
