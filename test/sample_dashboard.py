@@ -132,7 +132,7 @@ def recover(documents):
 
 class Handler(http.server.SimpleHTTPRequestHandler):
     def do_GET(self):
-        name = self.path.removeprefix("/api/v1/")
+        name = self.path.removeprefix("/api/v1/").partition("?")[0]
         if name != "events" and name not in self.server.documents:
             super().do_GET()
             return
