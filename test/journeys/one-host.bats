@@ -71,8 +71,18 @@ is_served() {
     on node-1 curl -fsS https://shop.example.org/
 }
 
+try_patching() {
+    local status=0
+    as_user node-1 'sudo caxton maintenance patch --now --yes' </dev/null >"$BATS_TEST_TMPDIR/records" || status=$?
+    echo "$status" >"$BATS_TEST_TMPDIR/status"
+    ((status != 75))
+}
+
+# Between two of its runs the worker is starting, and a turn is refused as busy.
 patch_now() {
-    as_user node-1 'sudo caxton maintenance patch --now --yes' </dev/null
+    wait_until 60 try_patching || return
+    cat "$BATS_TEST_TMPDIR/records"
+    return "$(<"$BATS_TEST_TMPDIR/status")"
 }
 
 @test "one host: setup offers the sites of nginx, and takes those that answer" {
