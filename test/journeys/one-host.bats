@@ -165,6 +165,12 @@ patch_now() {
     on node-1 bash -ec 'systemctl stop "client-*" worker; systemctl start shop; systemctl restart postgresql; chmod 750 /var/lib/redis; redis-cli bgsave'
 }
 
+# site_alerts_are FILTER: of those that fire.
+site_alerts_are() {
+    { on node-1 caxton alerts --json || true; } | jq -c '[.alerts[] | select(.subject == "websites" and .state == "firing")]' |
+        tee /dev/stderr | jq -e "$1"
+}
+
 @test "one host: backups that fail warn at once and page after a day, as a certificate does with three days left" {
     on node-9 mv /home/backups/.ssh/authorized_keys{,.away}
     on node-1 caxton backup create --all-names || true
@@ -172,13 +178,16 @@ patch_now() {
     wait_until 60 has_warned 'service_backup_failed redis'
     run ! has_paged backup
 
+    # The site's alert of the test before must end, or the certificate would only continue it.
+    wait_until 180 site_alerts_are 'all(.recovering)'
     jump_to "$(date -ud '2 days' +%F)"
     on node-1 systemctl start cx-backup cx-backup-services || true
+    wait_until 360 site_alerts_are 'length == 0'
     issue_certificate 3
     on node-1 systemctl reload nginx
 
     wait_until 60 has_paged 'no backup of .* since .*backups_at_risk'
-    wait_until 60 has_paged 'its certificate ends in 2 days'
+    wait_until 180 has_paged 'its certificate ends in 2 days'
     wait_until 60 has_warned 'STILL FIRING. service_backup_failed'
     assert_equal "$(has_warned 'STILL FIRING. service_backup_failed (postgresql|redis)' | wc -l)" 1
 }
