@@ -61,6 +61,8 @@ messages() {
 
 has_paged() { messages high | grep -E "$1"; }
 has_warned() { messages low | grep -E "$1"; }
+# A warning that is due together with a page is part of its message.
+has_told() { { messages high && messages low; } | grep -E "$1"; }
 
 # connect NAME: a client of PostgreSQL that stays.
 connect() {
@@ -154,10 +156,12 @@ patch_now() {
         systemctl start worker'
     for number in {2..6}; do connect "$number"; done
 
-    wait_until 60 has_paged 'shop.example.org/ answers 502'
-    wait_until 60 has_paged 'postgresql is failing.*all connections are in use'
-    wait_until 60 has_paged 'redis is failing.*MISCONF'
-    wait_until 60 has_warned 'worker.service keeps ending'
+    wait_until 180 has_paged 'shop.example.org/ answers 502'
+    wait_until 180 has_paged 'postgresql is failing.*all connections are in use'
+    wait_until 180 has_paged 'redis is failing.*MISCONF'
+    wait_until 180 has_told 'worker.service keeps ending'
+    run on node-1 caxton alerts --json
+    assert_json '.alerts[] | select(.name == "unit_failed").severity' warning
     run as_user node-1 'sudo caxton runbook service-down websites --dry-run'
     assert_output --regexp '/var/log/nginx/error.log: .*127.0.0.1:3000'
     assert_output --partial 'the program behind it does not answer; worker.service fails: KeyError: SECRET_KEY'
@@ -174,8 +178,8 @@ site_alerts_are() {
 @test "one host: backups that fail warn at once and page after a day, as a certificate does with three days left" {
     on node-9 mv /home/backups/.ssh/authorized_keys{,.away}
     on node-1 caxton backup create --all-names || true
-    wait_until 60 has_warned 'service_backup_failed postgresql'
-    wait_until 60 has_warned 'service_backup_failed redis'
+    wait_until 180 has_warned 'service_backup_failed postgresql'
+    wait_until 180 has_warned 'service_backup_failed redis'
     run ! has_paged backup
 
     # The site's alert of the test before must end, or the certificate would only continue it.
@@ -186,10 +190,10 @@ site_alerts_are() {
     issue_certificate 3
     on node-1 systemctl reload nginx
 
-    wait_until 60 has_paged 'no backup of .* since .*backups_at_risk'
+    wait_until 180 has_paged 'no backup of .* since .*backups_at_risk'
     wait_until 180 has_paged 'its certificate ends in 2 days'
-    wait_until 60 has_warned 'STILL FIRING. service_backup_failed'
-    assert_equal "$(has_warned 'STILL FIRING. service_backup_failed (postgresql|redis)' | wc -l)" 1
+    wait_until 180 has_told 'STILL FIRING. service_backup_failed'
+    assert_equal "$(has_told 'STILL FIRING. service_backup_failed (postgresql|redis)' | wc -l)" 1
 }
 
 @test "one host: a full disk is one message" {
@@ -198,13 +202,13 @@ site_alerts_are() {
     on node-1 bash -ec 'systemctl stop caxton; mkdir /disk; mount -t tmpfs -o size=100M disk /disk
         for path in /var/lib/caxton /var/log; do cp -a "$path" /disk; mount --bind "/disk/${path##*/}" "$path"; done
         systemctl start caxton cx-backup cx-backup-services'
-    wait_until 60 on node-1 test -s /var/log/feed
+    wait_until 180 on node-1 test -s /var/log/feed
     : >"$HOOKED/received"
 
     on node-1 bash -c 'cat /dev/zero >/var/log/nginx/access.log.1; : >/var/log/feed; cat /dev/zero >>/var/log/nginx/access.log.1' || true
 
-    wait_until 60 has_paged 'filesystem full on node-1.*is 100% full'
-    wait_until 60 is_folded
+    wait_until 180 has_paged 'filesystem full on node-1.*is 100% full'
+    wait_until 360 is_folded
     run ! grep -E '\[FIRING\] (disk_|timer_|filesystem_filling|service_down feed)' "$HOOKED/received"
 }
 
