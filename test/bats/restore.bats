@@ -136,7 +136,7 @@ setup_file() {
     assert_error permission
     local victim
     victim=$(find "$repo" -name '*.zst.age' -size +200k | head -n 1)
-    printf X | dd of="$victim" bs=1 seek=300 conv=notrunc status=none
+    printf damage | dd of="$victim" bs=1 seek=300 conv=notrunc status=none
     run --separate-stderr restore
     assert_error corrupt
     [[ $stderr == *"${victim##*/}"* ]]
