@@ -45,6 +45,7 @@ type_kit() {
         timeout 120 script -qfec "caxton backup kit" screen
 }
 
+# bats test_tags=ci
 @test "kit: without options it asks twice on a terminal, and replaces no kit" {
     save
     run -65 type_kit "a long passphrase" "a long passphrsae"
@@ -54,6 +55,7 @@ type_kit() {
     cx-backup kit check recovery-kit.age --passphrase-file - <<<"a long passphrase"
 }
 
+# bats test_tags=ci
 @test "kit, keygen: an identity that does not open the backups is refused" {
     save
     mv etc/backup/identity.txt .

@@ -109,6 +109,7 @@ takes_ms() {
     ((ms >= $1 && ms <= $2 * $(patience))) || fail "$ms ms: ${*:3}"
 }
 
+# bats test_tags=ci
 @test "a limit of bandwidth holds over all threads, for a bucket and a directory, by option and by policy" {
     head -c 6M /dev/urandom | split -b 300k - src/
     takes_ms 1300 4000 save --limit-upload 4MiB
@@ -164,6 +165,7 @@ takes_ms() {
     assert_json '.removed | length > 0' true
 }
 
+# bats test_tags=ci
 @test "s3: a night without changes downloads about a thirtieth of the backup" {
     need faketime
     use_bucket
@@ -208,6 +210,7 @@ save_and_shrink() {
     save --type full
 }
 
+# bats test_tags=ci
 @test "s3: a bucket that takes no byte more can be pruned, whatever its vendor calls that" {
     local refusal
     for refusal in '403 QuotaExceeded' '507 XMinioStorageFull' '400 XMinioAdminBucketQuotaExceeded' \

@@ -998,6 +998,7 @@ open(sys.argv[1], "wb").write(data)' "$file"
     assert_json '[.kept[].reason]' '["last_full","last_full"]'
 }
 
+# bats test_tags=ci
 @test "kit: what recovery needs, sealed with a passphrase, readable with age and tar, test-opened" {
     make_node
     # The CA beside cert_dir, among other files.

@@ -111,6 +111,7 @@ mode_of() {
     [[ ! -e x ]]
 }
 
+# bats test_tags=ci
 @test "init: a passphrase in UTF-16 makes no key, and still opens a key that it has made" {
     umask 077
     echo 'correct horse' | iconv -t UTF-16LE >wide
@@ -130,6 +131,7 @@ mode_of() {
     cx-ca root init --dir top --passphrase-file wide
 }
 
+# bats test_tags=ci
 @test "authority: a passphrase in UTF-16 makes no next key, until the upgrade note has replaced it" {
     local step remedy
     umask 077
@@ -151,6 +153,7 @@ mode_of() {
     cx-ca authority add --ca-dir locked --passphrase-file NEW
 }
 
+# bats test_tags=ci
 @test "authority: a change that 0.3.0 has begun with a passphrase in UTF-16 can end" {
     umask 077
     echo 'correct horse' | iconv -t UTF-16LE >wide

@@ -251,6 +251,7 @@ YAML
     assert_json .api_advertise_addr '{"value":"10.0.0.1:8080","origin":"derived"}'
 }
 
+# bats test_tags=ci
 @test "get: every key has a value, the same as show prints" {
     local key shown
     printf 'cluster: prod\nseeds: [a, b]\n' >"$config"

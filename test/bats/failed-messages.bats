@@ -111,6 +111,7 @@ has_attempt_on() {
     [[ $stderr == *'no queue of hook on this node'* ]]
 }
 
+# bats test_tags=ci
 @test "a message that has moved with its agent is shown as it stands there, and never as done while that node is off" {
     embedded_only
     local first second

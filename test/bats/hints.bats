@@ -4,6 +4,7 @@
 
 load common
 
+# bats test_tags=ci
 @test "hints: every command and option that a message or a guide names exists, as words of caxton" {
     run "$CX_ROOT/test/hints.py" "$CX_ROOT"
     assert_success

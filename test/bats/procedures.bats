@@ -535,6 +535,7 @@ concludes() {
     assert_json .cause "$1"
 }
 
+# bats test_tags=ci
 @test "while the gossip agent of this host is down, runbooks take no other host for gone, and mend this one without ssh" {
     printf '%s\n' '#!/bin/bash' 'echo "ssh: Could not resolve hostname" >&2' 'exit 255' >"$BATS_TEST_TMPDIR/ssh"
     chmod +x "$BATS_TEST_TMPDIR/ssh"

@@ -173,6 +173,7 @@ jobs_say() {
     assert_equal "$(received '[.[] | select(.path != "/").body[0] | [.labels, .startsAt]] | unique | length')" 1
 }
 
+# bats test_tags=ci
 @test "a heartbeat that fails is a warning and fails its test, until it works" {
     write_policies "  heartbeat: {url: 'http://$RECEIVER/', every: 1s}
   warning: [{name: heartbeat_failed, condition: heartbeat, action: send_alert}]"

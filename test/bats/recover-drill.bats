@@ -53,6 +53,7 @@ assert_note() {
     assert_json "$@"
 }
 
+# bats test_tags=ci
 @test "the timer drills node and service after the first backup, verifies as the service's user, and notes the result" {
     describe "[ \$(id -un) = $user ]; [ \$(pwd) = \$CX_RESTORED ]; grep -x rows dump; grep -x saved .$dir/shop/orders"
     rm -f "$data/backup.json"

@@ -176,6 +176,7 @@ is_gone() {
     assert_log rows
 }
 
+# bats test_tags=ci
 @test "the error of a backup for an earlier identity names --kit, which opens it" {
     (umask 077 && printf 'a long passphrase of the kit\r\n' >passphrase)
     cx-backup kit --quiet --output kit.age --passphrase-file passphrase >.kit

@@ -126,6 +126,7 @@ answers() {
     ((count > 40))
 }
 
+# bats test_tags=ci
 @test "sender: reads its own answers and no others when the agent is on another node, or has placement any" {
     nodes_up 1 2
     on 2 deploy_echo echo

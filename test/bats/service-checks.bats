@@ -32,6 +32,7 @@ http.server.ThreadingHTTPServer((host, int(port)), Page).serve_forever()' "$site
     wait_until 20 cx-health probe "$site"
 }
 
+# bats test_tags=ci
 @test "a check that runs out of time is critical at any step, and a slow page has all of its timeout" {
     start_site
     describe_service shop <<END

@@ -102,6 +102,7 @@ judge_published() {
         jq -f "$CX_ROOT/libexec/lib/jq/turn.jq" | jq -r '.wait_for[].text'
 }
 
+# bats test_tags=ci
 @test "patching: another host's copy keeps this host from its turn, unless it is of another service" {
     local change expected
     while IFS='#' read -r change expected; do

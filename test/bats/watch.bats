@@ -578,6 +578,7 @@ teardown() {
 
 # ---- a folder that is replaced
 
+# bats test_tags=ci
 @test "a folder that is replaced under the watcher, as a restore does: nothing is lost, and nothing told again" {
     write_policies
     start_fake "$(all_say '.system.disk_percent = 95')"
@@ -716,6 +717,7 @@ teardown() {
     [[ $stderr == *alerts.yaml:4* ]]
 }
 
+# bats test_tags=ci
 @test "a bad policy is seen at once, and an alert; a restart goes on with the last good one" {
     mkdir "$BATS_TEST_TMPDIR/policies"
     write_policies

@@ -58,6 +58,7 @@ send_short_jobs() {
     wait_until 10 agent_has '[.restarts, (.pids | length), .state]' '[2,3,"running"]'
 }
 
+# bats test_tags=ci
 @test "a job that hangs for good leaves no agent unresponsive, and a deploy waits for a busy worker" {
     deploy_sleeper '{workers: 2, max_attempts: 1, limits: {message_timeout: "1s"}}'
     run -1 cx-queue send --to sleeper --text 120 --wait 20s
