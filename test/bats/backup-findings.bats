@@ -69,6 +69,7 @@ type_command() {
     assert_json '.destinations[0].backups' 1
 }
 
+# bats test_tags=ci
 @test "a prune by hand that is killed leaves no loss, though its backups were not due" {
     set_up_node
     for _ in 1 2; do cx-backup create --type full --quiet >made; done

@@ -59,6 +59,7 @@ verify_newest() {
     assert_json '[.changed, .upkeep[0].removed[].name]' '[true,null,null]'
 }
 
+# bats test_tags=ci
 @test "damage in any object of a name that is not backed up any more is found within 30 nights, some of them missed" {
     local file files
     sed -i 's/}]/, pruned_elsewhere: true}]/' etc/policies/backup.yaml

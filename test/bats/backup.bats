@@ -68,6 +68,7 @@ END
     [[ $(stat -c %a "$BATS_TEST_TMPDIR/certs/node.key") == 600 ]]
 }
 
+# bats test_tags=ci
 @test "by hand: put in place, nothing of the data folder is left behind" {
     make_node
     echo '{"members":[]}' >"$node/data/gossip.state"

@@ -52,6 +52,7 @@ paste_command() {
     "${words[@]}"
 }
 
+# bats test_tags=ci
 @test "failed messages notify, also those of a removed agent after an acknowledgement; the commands of the message end it" {
     watched 1
     deploy_parrot hook

@@ -84,6 +84,7 @@ start_cluster() {
     wait_until 10 is_higher
 }
 
+# bats test_tags=ci
 @test "SIGSTOP: a member that hangs is seen as failed, and alive again when it goes on" {
     start_cluster 5
     before=$(incarnation node-1 node-2)
@@ -103,6 +104,7 @@ start_cluster() {
     for n in 1 2; do wait_until 5 sees_as "node-$n" node-3 left; done
 }
 
+# bats test_tags=ci
 @test "SIGINT leaves, SIGTERM ends at once; both with status 0" {
     start_cluster 3
     stop_daemon node-3 INT 10
@@ -183,6 +185,7 @@ start_cluster() {
 # throw PROTOCOL: stdin to node-1's port.
 throw() { timeout 5 socat -t 1 -u - "$1:$member_address:7946" || true; }
 
+# bats test_tags=ci
 @test "hostile bytes: cut packets, garbage, an oversized push/pull: the agent lives and goes on" {
     local size
     start_member node-1

@@ -351,6 +351,7 @@ END
     validate_schema cx-health-all
 }
 
+# bats test_tags=ci
 @test "all --all: nodes that hang take no time from a node that answers" {
     local silent
     silent=$(free_loopback)

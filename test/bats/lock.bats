@@ -488,6 +488,7 @@ SCRIPT
     ((spent < 2500)) || fail "$spent ms"
 }
 
+# bats test_tags=ci
 @test "while a node hangs, a contender who had one of the two other votes does not cost the lease" {
     local-cluster pause node-3 node --dir "$dir"
     api POST /api/v1/leases/split '{"owner":"contender","ttl":"2s"}'
@@ -705,6 +706,7 @@ LINES
 
 # ---- marks
 
+# bats test_tags=ci
 @test "list --all-marks: drained nodes and lock files with their holders; clear --dead lifts the dead" {
     cx-drain enter node-3 --mode maintenance --duration 1h --reason 'new memory' >/dev/null
     local mark

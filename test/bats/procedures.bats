@@ -151,6 +151,7 @@ procedure() {
     [[ ! -e $folder/oldest.json && ! -e $folder/oldest.md && -e $folder/notes.md ]]
 }
 
+# bats test_tags=ci
 @test "security_audit warns before the CA's records outgrow a recovery kit" {
     local ca=$BATS_TEST_TMPDIR/ca
     mkdir "$BATS_TEST_TMPDIR/data"
@@ -185,6 +186,7 @@ procedure() {
     assert_equal "$(<"$BATS_TEST_TMPDIR/log/reports/samples.ndjson")" "$before"
 }
 
+# bats test_tags=ci
 @test "security_audit: an API that answers strangers and speaks an old TLS is found, every time; without logs it waits for nobody" {
     local address number
     load fake

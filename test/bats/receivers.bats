@@ -195,6 +195,7 @@ jobs_say() {
     wait_until 30 grep -q '"heartbeat_failed".*"resolved"' "$BATS_TEST_TMPDIR/watch.log"
 }
 
+# bats test_tags=ci
 @test "an all-clear and a failure that wait together come in two messages" {
     write_policies '  critical: [{name: disk, condition: disk_usage > 80%, action: page}]
   warning: [{name: queue, condition: queue_depth > 1, action: page}]'

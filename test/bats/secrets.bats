@@ -11,6 +11,7 @@ setup() {
     printf '\xef\xbb\xbf correct horse \r\n' >pasted
 }
 
+# bats test_tags=ci
 @test "the CA's passphrase is the same with blanks and a byte order mark around it" {
     cx-ca init --ca-dir ca --passphrase-file pasted >/dev/null
 

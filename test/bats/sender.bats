@@ -186,6 +186,7 @@ answers() {
     wait_until 20 is_done blog blog
 }
 
+# bats test_tags=ci
 @test "an id names one message: another receiver or content is refused, and its sender can cancel it and use the id again" {
     local agent
     nodes_up 1 2

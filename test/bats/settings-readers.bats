@@ -248,6 +248,7 @@ team/services/db.yaml:4:resume"
     assert_output --partial files/runbooks/ours
 }
 
+# bats test_tags=ci
 @test "the node's backup and the kit hold the settings, and no restore writes them back" {
     local before
     describe_shop

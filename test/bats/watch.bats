@@ -60,6 +60,7 @@ setup() {
     wait_until 10 paged $'firing cpu node-1\nfiring disk node-1'
 }
 
+# bats test_tags=ci
 @test "a folder that can't be written to fires the alert of the shipped policy, about its node" {
     write_policies "$(sed '/^#/d; /^alerts:/d' "$CX_ROOT/share/policies/alerts.yaml")"
     start_fake "$(all_say '.disks = [{path: "/data", used_percent: 5, full_by: "blocks", free_bytes: 9,
@@ -639,6 +640,7 @@ teardown() {
     wait_until 15 alert_is down firing
 }
 
+# bats test_tags=ci
 @test "a node whose API does not answer is down, though its agent is alive, and comes back" {
     write_policies '  critical: [{name: down, condition: node_unreachable > 1s, action: page}]'
     start_receiver
@@ -669,6 +671,7 @@ teardown() {
 
 # ---- what is not well on purpose
 
+# bats test_tags=ci
 @test "a node in maintenance is quiet, failed or not, over restarts; what still fires afterwards is told then" {
     write_policies '  critical: [{name: down, condition: node_unreachable > 1s, action: page}, {name: disk, condition: disk_usage > 80%, action: page}]'
     start_receiver

@@ -30,6 +30,7 @@ assert_same_answers() {
     done
 }
 
+# bats test_tags=ci
 @test "stored: configurations, and every key of policies and descriptions, mean the same" {
     assert_same_answers samples
 }
@@ -38,6 +39,7 @@ assert_same_answers() {
     assert_same_answers ca
 }
 
+# bats test_tags=ci
 @test "stored: the data of a stopped node is sound, and its audit log, journals, bundle and recovery kit open" {
     assert_same_answers stopped_node
 }
