@@ -1,6 +1,8 @@
 # Hints are text for people, and name commands by their caxton words. This gives the tests of earlier releases those words, so
 # that they run to their end instead of standing in old-tests.txt. It changes only what they expect, never what they type.
 
+# The test of test/hints.py expects a tool's name on purpose.
+/use its caxton words/b
 /\$stderr == |assert_(output|line) / {
     s/cx-(agents list|backup (copy|keygen|kit)|config opt-in)/caxton \1/
     s/cx-ca (init|issue|sign)/caxton security \1/
