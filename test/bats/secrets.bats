@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Files with a secret, in the tools beside the alerts' actions: blanks and a byte order mark don't count.
-# bats file_tags=default
+# bats file_tags=ci
 
 load common
 
@@ -11,7 +11,6 @@ setup() {
     printf '\xef\xbb\xbf correct horse \r\n' >pasted
 }
 
-# bats test_tags=ci
 @test "the CA's passphrase is the same with blanks and a byte order mark around it" {
     cx-ca init --ca-dir ca --passphrase-file pasted >/dev/null
 
