@@ -17,7 +17,7 @@
 /* Not even the directory of old files gets these: the recovery makes cx's own anew, and the others are worth nothing. */
 static const char *const dropped[] = PATTERNS(
     "proc", "sys", "dev", "run", "tmp", "var/tmp", "lost+found",
-    "etc/caxton", "etc/caxton-senders", "var/lib/caxton", "var/lib/caxton-@(services|settings|rehearsal)",
+    "etc/caxton", "etc/caxton-senders", "var/lib/caxton", "var/lib/caxton-@(services|settings|rehearsal|move.json*)",
     "@(root|home/*)/.config/caxton", "etc/default/cx", "etc/cron.d/cx-timers",
     "etc/systemd/system.control/*/caxton-recovery.conf",
     "usr/lib/python3*/?(*/)?(*/)?(*/)?(*/)?(*/)?(*/)__pycache__");
@@ -157,11 +157,13 @@ restore_fate restore_decide_fate(const restore_facts *facts)
     if (facts->is_set_aside || (facts->is_mounted && !is_folder) || is_among(of_machine, path) ||
         is_among(of_programs, path))
         return RESTORE_FATE_ASIDE;
-    if (facts->is_in_shared && facts->was_packaged && !facts->was_changed &&
+    if (facts->is_in_shared && facts->was_packaged && !facts->was_changed && !facts->is_placed &&
         (!is_folder || is_below("usr/!(local)", path)))
         return decide_unchanged_path(facts);
     if (!is_folder && is_among(of_login, path))
         return RESTORE_FATE_TRIED;
+    if (facts->is_placed)
+        return RESTORE_FATE_BACK;
     /* The caller adds its keys to those that are here. */
     if (facts->here != RESTORE_KIND_NONE && cx_ends_with(path, "/.ssh/authorized_keys"))
         return RESTORE_FATE_ASIDE;

@@ -33,6 +33,7 @@ typedef struct restore_facts {
     bool is_packaged;               /* one of the new host has it, */
     bool is_same_in_package;        /* with the same content as the old host's package */
     bool is_mounted;                /* here, by itself */
+    bool is_placed;                 /* an earlier run of a move has brought the file that is here */
     bool leads_nowhere;             /* the saved link leads to a package's file that is not here */
 
     /* Of what only the new host has: */

@@ -156,6 +156,7 @@ static bool merge_level(struct level *level, cx_err *err);
 /* The old file gets a second name first, so that the path never lacks a file. */
 static bool merge_file(struct level *level, const char *name, cx_err *err)
 {
+    CX_AUTO(cx_free) char *path = path_of(level, name);
     struct stat info;
     bool exists = has_entry(level->live, name, &info);
 
@@ -163,7 +164,7 @@ static bool merge_file(struct level *level, const char *name, cx_err *err)
         return true;
     if (!move_journals(level, name, err))
         return false;
-    if (exists) {
+    if (exists && !restore_placed_is_intact(&level->job->recovery.placed, path, &info)) {
         if (S_ISDIR(info.st_mode))
             return errno = EISDIR, fail_entry(level, name, err);
         if (!open_old(level))

@@ -136,11 +136,6 @@ static int open_entry(const struct search *search, const cx_content_entry *entry
     return fd;
 }
 
-static int64_t change_time_ns(const struct stat *info)
-{
-    return info->st_ctim.tv_sec * INT64_C(1000000000) + info->st_ctim.tv_nsec;
-}
-
 static bool is_journal(const char *path)
 {
     for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++)
@@ -182,14 +177,18 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
     if (fd < 0)
         return true;
     present->inode = info.st_ino;
-    present->changed_ns = change_time_ns(&info);
+    present->changed_ns = restore_change_time_ns(&info);
     present->is_settled = present->changed_ns / 1000000 < cx_wall_ms() - SETTLE_MS;
     if (before.state == search->finds && before.is_settled && before.inode == present->inode &&
         before.changed_ns == present->changed_ns) {
         *present = before;
         return true;
     }
-    if (entry->kind == CX_TAR_HARD_LINK || !may_be_right(entry, fd, &info))
+
+    const bool is_placed = search->finds == RESTORE_IN_PLACE &&
+                           restore_placed_has_content(&search->job->recovery.placed, entry, &info);
+
+    if (!is_placed && (entry->kind == CX_TAR_HARD_LINK || !may_be_right(entry, fd, &info)))
         return true;
     restore_choose_owner(search->job, &wanted);
     present->fit = cx_extract_compare(search->extracts[place], &wanted, fd, &info);
@@ -200,7 +199,7 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
          cx_extract_may_have_writers(fd)) ||
         (search->finds == RESTORE_IN_EARLIER && (entry->kind != CX_TAR_FILE || info.st_nlink > 1)))
         return true;
-    if (entry->size == 0 || entry->kind == CX_TAR_LINK) {
+    if (entry->size == 0 || entry->kind == CX_TAR_LINK || is_placed) {
         present->state = search->finds;
         return true;
     }
@@ -344,7 +343,7 @@ bool restore_adjust_present(restore_job *job, cx_err *err)
         CX_AUTO(cx_fd_close) int fd = open_entry(&search, entry, &place, &info);
 
         if (fd < 0 || info.st_ino != job->present.entries[i].inode || info.st_nlink != 1 ||
-            change_time_ns(&info) != job->present.entries[i].changed_ns ||
+            restore_change_time_ns(&info) != job->present.entries[i].changed_ns ||
             cx_extract_may_have_writers(fd))
             return cx_fail(err, CX_BUSY, "/%s has changed during the restore", entry->path) ||
                    cx_hint(err, "stop what writes to it, and run the restore again");

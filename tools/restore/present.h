@@ -1,5 +1,5 @@
 /* Finds the files of a restore that this host has already: in their place, or in the stage of a restore that was cut off.
- * Those are not fetched. Only their size and SHA-256 say so; times prove nothing.
+ * Those are not fetched. Only their size and SHA-256 say so, or the list of a move (placed.h); the times of a backup prove nothing.
  *
  * A file with other rights that is open for writing is fetched all the same. */
 #pragma once

@@ -22,6 +22,7 @@ enum { PLAN_MAX = 32 * 1024 * 1024, LISTED_MAX = 1000 };
 struct judge {
     const restore_recovery_spec *spec;
     json_t *plan, *host;
+    restore_placed *placed;
     cx_packaged old_packages, new_packages;
     cx_map *only, *changed;
     cx_exclude exclude;
@@ -92,14 +93,16 @@ static bool is_shared(const restore_backup *backup, const char *name)
 static bool read_plan(struct judge *judge, cx_list *spared, cx_err *err)
 {
     const json_t *paths, *pattern;
-    const char *host, *dpkg;
+    const char *host, *dpkg, *placed;
     size_t at;
 
     if (!cx_json_read_file(judge->spec->plan, PLAN_MAX, &judge->plan, err))
         return false;
     host = json_string_value(json_object_get(judge->plan, "host"));
     dpkg = json_string_value(json_object_get(judge->plan, "old_dpkg"));
-    if (host != NULL && !cx_json_read_file(host, PLAN_MAX, &judge->host, err))
+    placed = json_string_value(json_object_get(judge->plan, "placed"));
+    if ((host != NULL && !cx_json_read_file(host, PLAN_MAX, &judge->host, err)) ||
+        (placed != NULL && !restore_placed_read(placed, judge->placed, err)))
         return false;
     judge->old_packages =
         dpkg != NULL ? cx_packaged_read(dpkg) : (cx_packaged){.files = cx_map_open()};
@@ -119,6 +122,8 @@ static bool read_plan(struct judge *judge, cx_list *spared, cx_err *err)
     paths = json_object_get(judge->plan, "untouched");
     for (size_t i = 0; i < json_array_size(paths); i++)
         cx_list_add(spared, path_at(paths, i));
+    if (judge->placed->has_finished) /* the list then says what must go */
+        cx_list_add(spared, "");
     return true;
 }
 
@@ -298,8 +303,14 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
     facts.saved = kind_of(cx_walk_type(entry->kind));
     facts.leads_nowhere =
         entry->kind == CX_TAR_LINK && entry->listed != NULL && leads_nowhere(judge, entry);
+    facts.is_placed =
+        facts.saved != RESTORE_KIND_FOLDER && restore_placed_has(judge->placed, entry->path);
     fate = restore_decide_fate(&facts);
     count_entry(judge, entry, fate);
+    /* A directory or a setting of the login that this host had by itself is never removed. */
+    if ((fate == RESTORE_FATE_TRIED && (facts.here == RESTORE_KIND_NONE || facts.is_placed)) ||
+        (fate == RESTORE_FATE_BACK && facts.here != RESTORE_KIND_FOLDER))
+        restore_placed_add(judge->placed, entry, fate == RESTORE_FATE_TRIED);
     if (cx_map_get(judge->folders, above) != NULL)
         cx_map_put(judge->known, entry->path, judge);
     if (facts.saved == RESTORE_KIND_FOLDER && facts.here == RESTORE_KIND_FOLDER)
@@ -318,20 +329,27 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
 
 /* ---- what only the new host has */
 
+static bool is_left_out(const struct judge *judge, const char *path)
+{
+    CX_AUTO(cx_free) char *part = cx_format("/%s", path);
+
+    for (bool is_folder = false; part[0] == '/'; *strrchr(part, '/') = '\0', is_folder = true)
+        if (cx_exclude_has(&judge->exclude, part + 1, is_folder))
+            return true;
+    return is_below_any(json_object_get(judge->host, "left_out"), path);
+}
+
 static bool judge_new_path(struct judge *judge, const char *path, cx_err *err)
 {
     const json_t *installed = json_object_get(judge->plan, "installed");
     struct statx info = {0};
     restore_facts facts = gather_facts(judge, path, &info);
     const double changed = (double)info.stx_ctime.tv_sec + info.stx_ctime.tv_nsec / 1e9;
-    CX_AUTO(cx_free) char *part = cx_format("/%s", path);
 
     facts.is_installed = changed >= json_number_value(json_array_get(installed, 0)) &&
                          changed <= json_number_value(json_array_get(installed, 1));
     facts.leads_to_known = leads_to_known(judge, path);
-    facts.is_left_out = is_below_any(json_object_get(judge->host, "left_out"), path);
-    for (bool is_folder = false; part[0] == '/'; *strrchr(part, '/') = '\0', is_folder = true)
-        facts.is_left_out |= cx_exclude_has(&judge->exclude, part + 1, is_folder);
+    facts.is_left_out = is_left_out(judge, path);
     return facts.here == RESTORE_KIND_NONE || restore_decide_fate(&facts) != RESTORE_FATE_REMOVED ||
            remove_path(judge, path, err);
 }
@@ -366,6 +384,26 @@ static bool remove_new_paths(struct judge *judge, cx_err *err)
     return true;
 }
 
+/* ---- what an earlier run of a move has brought */
+
+/* The backup may also lack a path because another backup has it by now, or because it is as its package has it again. */
+static bool is_spared(void *arg, const char *path)
+{
+    const struct judge *judge = arg;
+    struct statx info;
+    const restore_facts facts = gather_facts(judge, path, &info);
+
+    if (judge->spec->is_of_service)
+        return facts.is_untouched || !is_below_any(json_object_get(judge->plan, "paths"), path);
+    return facts.is_untouched || is_left_out(judge, path) ||
+           (facts.is_packaged && !cx_starts_with(path, "etc/"));
+}
+
+static bool put_aside(void *judge, const char *path, cx_err *err)
+{
+    return remove_path(judge, path, err);
+}
+
 /* ---- public */
 
 bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery *recovery,
@@ -374,6 +412,7 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
     const cx_content_index *index = &spec->backup->index;
     CX_AUTO(free_judge)
     struct judge judge = {.spec = spec,
+                          .placed = &recovery->placed,
                           .folders = cx_map_open(),
                           .known = cx_map_open(),
                           .unfit = json_array(),
@@ -385,6 +424,11 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
     recovery->is_active = true;
     recovery->takes_few = !spec->is_in_place;
     recovery->exceptions = cx_map_open();
+    recovery->notes_placed = spec->is_in_place && !spec->is_dry_run;
+    if (recovery->notes_placed &&
+        !restore_placed_remove_gone(&recovery->placed, index,
+                                    &(restore_removal){is_spared, put_aside, &judge}, err))
+        return false;
     for (size_t i = 0; i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
         bool is_taken;
@@ -403,7 +447,13 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
                   (json_int_t)judge.bytes, "aside_files", (json_int_t)judge.aside_files,
                   "aside_bytes", (json_int_t)judge.aside_bytes, "unfit", judge.unfit, "tried",
                   judge.tried, "removed", judge.removed);
-    return remove_new_paths(&judge, err);
+    return remove_new_paths(&judge, err) &&
+           (!recovery->notes_placed || restore_placed_save(&recovery->placed, false, err));
+}
+
+bool restore_recovery_finish(restore_recovery *recovery, cx_err *err)
+{
+    return !recovery->notes_placed || restore_placed_save(&recovery->placed, true, err);
 }
 
 bool restore_recovery_takes(const restore_recovery *recovery, const char *path)
@@ -444,5 +494,6 @@ void restore_recovery_free(restore_recovery *recovery)
     cx_list_free(&recovery->spared);
     cx_json_free(&recovery->by_number);
     cx_json_free(&recovery->fates);
+    restore_placed_free(&recovery->placed);
     *recovery = (restore_recovery){0};
 }

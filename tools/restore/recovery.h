@@ -10,12 +10,14 @@
  *   old_dpkg, host     the lost host's /var/lib/dpkg, and the file host.json of its backup
  *   is_other_release   of Debian
  *   installed          [FROM, TO], in seconds: when the recovery has installed packages
- *   removed_to         the directory for what the new host has to give up */
+ *   removed_to         the directory for what the new host has to give up
+ *   placed             for a move: the file with the list of placed.h */
 #pragma once
 
 #include "base/json.h"
 #include "base/map.h"
 #include "base/text.h"
+#include "placed.h"
 #include "repo/files/tar.h"
 
 typedef struct restore_backup restore_backup;
@@ -39,12 +41,16 @@ typedef struct restore_recovery {
     cx_list spared;     /* directories in which no file is moved away for being newer */
     json_t *by_number;  /* directories whose owners keep their numbers */
     json_t *fates;      /* for the result */
+    restore_placed placed;
+    bool notes_placed; /* the restore is in place, and no dry run */
 } restore_recovery;
 
 /* Fills an empty `recovery`, before the job is laid out. In place, this already removes what the new host must give up, and gives
  * packages' files their rights. */
 CX_MUST_CHECK bool restore_choose_by_fate(const restore_recovery_spec *spec,
                                           restore_recovery *recovery, cx_err *err);
+/* Call it when the restore has put everything in place. */
+CX_MUST_CHECK bool restore_recovery_finish(restore_recovery *recovery, cx_err *err);
 bool restore_recovery_takes(const restore_recovery *recovery, const char *path);
 /* Whether a container writes there, which knows owners only by their numbers. */
 bool restore_keeps_numbers(const restore_recovery *recovery, const char *path);

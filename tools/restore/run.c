@@ -349,7 +349,9 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
         return false;
     }
     restore_remark_faults(run, job);
-    return (!has_last_command || restore_run_last_command(run, job, err)) &&
+    /* What damage has cost keeps its earlier content, which the list must not take for the new one. */
+    return (job->backup->lost != NULL || restore_recovery_finish(&job->recovery, err)) &&
+           (!has_last_command || restore_run_last_command(run, job, err)) &&
            (!option->discard_old || restore_discard_old(run, job, discarded, err));
 }
 

@@ -1,0 +1,48 @@
+/* The list of what earlier runs of a move have put in place from the backups of one name. A move restores several times, from
+ * newer and newer backups. By this list a later run knows its own files: it need not read them, keeps no old copy of them, and
+ * removes those that its backup lacks.
+ *
+ * Only root writes the list, and it never leaves this machine. So a file's inode and change time show that nobody has touched it.
+ * An empty restore_placed is that of a restore without a list. */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "base/map.h"
+#include "repo/read/content.h"
+
+typedef struct restore_placed {
+    char *file;
+    cx_map *by_path;
+    bool has_finished; /* an earlier run has */
+} restore_placed;
+
+int64_t restore_change_time_ns(const struct stat *info);
+
+/* Fills an empty `placed`. A file that does not exist is an empty list. */
+CX_MUST_CHECK bool restore_placed_read(const char *file, restore_placed *placed, cx_err *err);
+void restore_placed_free(restore_placed *placed);
+
+bool restore_placed_has(const restore_placed *placed, const char *path);
+/* Whether `info` is of the very file that an earlier run has left at this path. */
+bool restore_placed_is_intact(const restore_placed *placed, const char *path,
+                              const struct stat *info);
+/* Whether that file also has the content of this entry. */
+bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,
+                                const struct stat *info);
+
+/* Notes an entry that this run puts in place. is_tried: the caller does that later, if at all. */
+void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, bool is_tried);
+
+typedef struct restore_removal {
+    bool (*is_spared)(void *arg, const char *path);
+    /* Gets a file that somebody has changed here. */
+    bool (*put_aside)(void *arg, const char *path, cx_err *err);
+    void *arg;
+} restore_removal;
+
+/* Removes what is on the list and not in the backup, or there of another kind. A directory stays unless it is empty. */
+CX_MUST_CHECK bool restore_placed_remove_gone(restore_placed *placed, const cx_content_index *index,
+                                              const restore_removal *removal, cx_err *err);
+/* Writes the list: before the restore, so that a kill leaves no file without its entry, and again when the restore is finished. */
+CX_MUST_CHECK bool restore_placed_save(restore_placed *placed, bool is_finished, cx_err *err);
