@@ -30,16 +30,16 @@ static const cx_option options[] = {
     {0},
 };
 
-static json_t *test_notice(const cx_config *config, const char *status)
+json_t *health_make_notice(const cx_config *config, const char *name, const char *status)
 {
     char key[CX_ALERT_KEY_SIZE], ulid[CX_ULID_SIZE];
     int64_t wall_ms = cx_wall_ms();
 
-    cx_alert_key(config->cluster, "test", config->node_id, key);
+    cx_alert_key(config->cluster, name, config->node_id, key);
     cx_ulid(wall_ms, ulid);
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:n, s:s, s:s, s:s, s:s, "
                      "s:[], s:b}",
-                     "id", ulid, "key", key, "name", "test", "severity", "info", "status", status,
+                     "id", ulid, "key", key, "name", name, "severity", "info", "status", status,
                      "subject", config->node_id, "cluster", config->cluster, "watcher",
                      config->node_id, "since", cx_json_time(wall_ms), "at", cx_json_time(wall_ms),
                      "value", "unit", "", "message", "this is a test, sent by caxton alerts test",
@@ -51,7 +51,7 @@ static const json_t *heartbeat_of(const json_t *policy)
     return json_object_get(json_object_get(policy, "alerts"), "heartbeat");
 }
 
-static bool find_action(const json_t *policy, const char *name, const json_t **definition,
+bool health_find_action(const json_t *policy, const char *name, const json_t **definition,
                         cx_err *err)
 {
     json_t *actions = json_object_get(json_object_get(policy, "alerts"), "actions");
@@ -86,7 +86,8 @@ static bool send_test(const cx_log *log, const cx_config *config, const json_t *
     size_t count = json_is_true(json_object_get(definition, "send_resolved")) ? 2 : 1;
 
     for (size_t i = 0; i < count; i++) {
-        CX_AUTO(cx_json_free) json_t *notices = json_pack("[o]", test_notice(config, statuses[i]));
+        CX_AUTO(cx_json_free)
+        json_t *notices = json_pack("[o]", health_make_notice(config, "test", statuses[i]));
 
         cx_notice_set_link(json_array_get(notices, 0), policy);
         if (!cx_action_send(name, definition, notices, log, outcome, err))
@@ -102,7 +103,7 @@ bool health_try_action(const cx_config *config, const json_t *policy, const char
     cx_action_outcome outcome = {0};
     int64_t started_ms = cx_now_ms();
 
-    if (!find_action(policy, name, &definition, err))
+    if (!health_find_action(policy, name, &definition, err))
         return false;
 
     bool is_heartbeat = definition == heartbeat_of(policy);
