@@ -20,6 +20,24 @@ int64_t cx_recovery_held_since_ms(const char *config_path)
     return cx_json_time_or_zero(note, "held_since");
 }
 
+cx_move_part cx_recovery_find_move(const char *config_path)
+{
+    CX_AUTO(cx_free) char *handed = cx_format("%s.handed-over", config_path);
+    CX_AUTO(cx_free) char *handing = cx_format("%s.handing-over", config_path);
+    CX_AUTO(cx_free) char *path = cx_format("%s.recovering", config_path);
+    CX_AUTO(cx_json_free) json_t *note = NULL;
+    cx_err ignored; /* such a note holds all work back already */
+
+    if (cx_exists(handing))
+        return CX_MOVE_HANDING_OVER;
+    if (cx_exists(handed))
+        return CX_MOVE_HANDED_OVER;
+    return cx_json_read_file(path, NOTE_MAX, &note, &ignored) &&
+                   json_is_true(json_object_get(note, "awaits_claim"))
+               ? CX_MOVE_ARRIVING
+               : CX_MOVE_NONE;
+}
+
 bool cx_recovery_read_given_up(const char *config_path, const char *node_id, json_t **services,
                                cx_err *err)
 {

@@ -137,8 +137,16 @@ static void add_file(struct search *search, const char *path)
  * restore wants them. */
 static bool is_config_or_note(const char *name, const char *config)
 {
-    static const char *const notes[] = {"",        ".new",          ".recovering*", ".recovered",
-                                        ".fence*", ".taking-over*", ".unfinished",  NULL};
+    static const char *const notes[] = {"",
+                                        ".new",
+                                        ".recovering*",
+                                        ".recovered",
+                                        ".fence*",
+                                        ".taking-over*",
+                                        ".unfinished",
+                                        ".handing-over*",
+                                        ".handed-over*",
+                                        NULL};
     size_t size = strlen(config);
 
     return size > 0 && strncmp(name, config, size) == 0 && matches(name + size, notes);

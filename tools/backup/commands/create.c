@@ -224,7 +224,8 @@ static bool store_content(const cx_run *run, const cx_config *config,
     place.is_written = true;
     if (option->service != NULL)
         place.name = option->service;
-    if ((place.repos.count == 0 && !backup_check_not_replaced(config, err)) ||
+    if ((place.repos.count == 0 &&
+         (!backup_check_not_moving(run, err) || !backup_check_not_replaced(config, err))) ||
         !backup_open_repos(config, &place, &repos, err) ||
         ((job.content == NULL || place.name != NULL) &&
          !backup_check_recovered(run, repos.items[0]->node_id, place.name, false, err)) ||

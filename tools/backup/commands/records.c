@@ -15,6 +15,7 @@
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/recovery.h"
 #include "config/settings.h"
 #include "pki/crl.h"
 #include "pki/order.h"
@@ -419,6 +420,8 @@ static bool records_run(cx_run *run, const void *parsed, cx_err *err)
         !backup_record_key(run, config, option->replace_key, &records.key, err))
         return false;
     if (dests->count > 0) {
+        if (dests == &own && !backup_check_not_moving(run, err))
+            return false;
         records.earlier = read_note(config, path);
         if (records.earlier != NULL && is_ca_hidden)
             records.has_ca = json_is_true(json_object_get(records.earlier, "has_ca"));
@@ -456,6 +459,9 @@ void backup_store_records(const cx_run *run, const cx_config *config, const cx_l
     /* A host on its own may back up to any directory once; that is no storage for a recovery. */
     if (run->dry_run || config->path[0] == '\0' || !cx_exists(cert) ||
         (dests->count > 0 && !cx_settings_opted_in(config)))
+        return;
+    /* A hand-over has stored them before it stopped the services, which wait for this backup. */
+    if (cx_recovery_find_move(config->path) != CX_MOVE_NONE)
         return;
     cx_list_take(&argv, cx_proc_sibling("cx-backup"));
     cx_list_add(&argv, "records");

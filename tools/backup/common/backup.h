@@ -70,6 +70,8 @@ void backup_read_earlier_keys(const cx_config *config, cx_repo *repo);
  * newest backup, and the backup that the recovery needs must stay. */
 CX_MUST_CHECK bool backup_check_recovered(const cx_run *run, const char *node_id, const char *name,
                                           bool all_names, cx_err *err);
+/* BUSY on either host of a move while the storage must stay as the hand-over has left it. A dry run passes. */
+CX_MUST_CHECK bool backup_check_not_moving(const cx_run *run, cx_err *err);
 /* REVOKED if the node of a host that follows the settings is revoked: its name in the storage may be another host's by now. */
 CX_MUST_CHECK bool backup_check_not_replaced(const cx_config *config, cx_err *err);
 /* Every --repo, else every destination of the policy backup. */

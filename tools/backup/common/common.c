@@ -7,6 +7,7 @@
 #include "backup.h"
 #include "base/io.h"
 #include "base/text.h"
+#include "config/recovery.h"
 #include "config/settings.h"
 #include "config/workstation.h"
 #include "pki/trust.h"
@@ -77,6 +78,20 @@ bool backup_check_recovered(const cx_run *run, const char *node_id, const char *
                    cx_hint(err, "run caxton recover again; its --give-up does without the data of "
                                 "a service");
     return true;
+}
+
+bool backup_check_not_moving(const cx_run *run, cx_err *err)
+{
+    const cx_move_part part = run->dry_run ? CX_MOVE_NONE : cx_recovery_find_move(run->config_path);
+
+    if (part == CX_MOVE_HANDED_OVER)
+        return cx_fail(err, CX_BUSY,
+                       "this host has handed over, so it stores and prunes nothing") ||
+               cx_hint(err, "sudo caxton move --undo takes an unfinished move back");
+    return part != CX_MOVE_ARRIVING ||
+           cx_fail(err, CX_BUSY,
+                   "the move to this host is not finished, so it stores nothing yet") ||
+           cx_hint(err, "run sudo caxton move --finish again");
 }
 
 bool backup_check_not_replaced(const cx_config *config, cx_err *err)

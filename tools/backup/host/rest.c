@@ -9,6 +9,7 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "config/recovery.h"
 #include "config/share.h"
 #include "policy/policy.h"
 #include "repo/files/beneath.h"
@@ -315,7 +316,11 @@ static bool read_facts(const backup_rest_spec *spec, const char *cache, json_t *
     CX_AUTO(cx_free) char *program = cx_script_path("lib/host-facts");
     const char *const argv[] = {program, spec->only_looks ? "look" : "save", cache, NULL};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_free) char *earlier = cx_format("%s.handing-over.facts", spec->config->path);
 
+    /* The new host of a move must start what ran before the hand-over. */
+    if (cx_recovery_find_move(spec->config->path) == CX_MOVE_HANDING_OVER && cx_exists(earlier))
+        return cx_json_read_file(earlier, FACTS_MAX, facts, err);
     if (!cx_proc_run(&(cx_proc_spec){.argv = argv, .timeout_ms = FACTS_MS, .output_max = FACTS_MAX},
                      &result, err))
         return false;

@@ -8,6 +8,7 @@
 #include "base/proc.h"
 #include "base/time.h"
 #include "config/agent_specs.h"
+#include "config/recovery.h"
 #include "config/settings.h"
 #include "config/share.h"
 #include "config/workstation.h"
@@ -104,6 +105,9 @@ static json_t *get_report(const cx_config *config, const json_t *services, bool 
     CX_AUTO(cx_free) char *stamp = make_stamp(config, report);
     cx_err ignored;
 
+    /* The last backups of a move are of the host as it was before the hand-over stopped its databases. */
+    if (report != NULL && cx_recovery_find_move(config->path) == CX_MOVE_HANDING_OVER)
+        return json_incref(report);
     if (if_due && is_fresh(note) && cx_json_has_text(note, "stamp", stamp) &&
         json_array_size(json_object_get(report, "problems")) == 0)
         return json_incref(report);

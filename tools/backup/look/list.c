@@ -13,6 +13,7 @@ struct list_options {
     backup_place place;
     const char *identity;
     cx_kit_options kit;
+    bool newest;
 };
 
 static const cx_option options[] = {
@@ -21,6 +22,9 @@ static const cx_option options[] = {
     {"identity", CX_TEXT(struct list_options, identity), "FILE", NULL,
      "age identity, for the paths of backups that the node's keys can't read; default: "
      "identity.txt of these keys"},
+    {"newest", CX_FLAG(struct list_options, newest), NULL, NULL,
+     "only the newest complete backup of each name, without `runs` and `stored_bytes`; that is "
+     "quicker"},
     {0},
 };
 
@@ -108,13 +112,20 @@ static json_t *describe_backup(struct path_finder *finder, cx_repo *repo,
     return json;
 }
 
-static void read_ahead(cx_repo *repo, const cx_stored_backups *stored)
+static bool is_wanted(const struct list_options *option, const cx_repo *repo,
+                      const cx_stored_backups *stored, size_t at)
+{
+    return (repo->name == NULL || cx_repo_has_name(repo, &stored->items[at])) &&
+           (!option->newest || (stored->items[at].is_complete && !backup_has_newer(stored, at)));
+}
+
+static void read_ahead(const struct list_options *option, cx_repo *repo,
+                       const cx_stored_backups *stored)
 {
     CX_AUTO(cx_list_free) cx_list ids = {0};
 
     for (size_t i = 0; i < stored->count; i++)
-        if (stored->items[i].is_complete &&
-            (repo->name == NULL || cx_repo_has_name(repo, &stored->items[i])))
+        if (stored->items[i].is_complete && is_wanted(option, repo, stored, i))
             cx_list_add(&ids, stored->items[i].id);
     cx_search_begin(repo, &ids, false);
 }
@@ -238,12 +249,12 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
         !open_finder(run, option, &finder, err))
         return false;
     cx_source_remark_future(run, &stored);
-    read_ahead(repo, &stored);
+    read_ahead(option, repo, &stored);
     for (size_t i = stored.count; i-- > 0;) {
         char moment[BACKUP_MOMENT_SIZE];
         json_t *backup;
 
-        if (repo->name != NULL && !cx_repo_has_name(repo, &stored.items[i]))
+        if (!is_wanted(option, repo, &stored, i))
             continue;
         backup = describe_backup(&finder, repo, &stored.items[i]);
         json_object_set_new(backup, "local_time",
@@ -253,11 +264,11 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
     }
     json_object_set_new(document, "count", json_integer((json_int_t)json_array_size(backups)));
     json_object_set_new(document, "stored_bytes", json_null());
-    if (repo->name == NULL)
+    if (repo->name == NULL && !option->newest)
         add_runs(repo, &stored, document);
     if (run->table && run->is_format_given)
         json_object_del(document, "runs");
-    else if (run->table && repo->name == NULL)
+    else if (run->table && repo->name == NULL && !option->newest)
         keep_flawed(backups);
     json_object_set_new(document, "cluster", json_string(repo->cluster));
     json_object_set_new(document, "node_id", json_string(repo->node_id));

@@ -86,7 +86,8 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     json_t *document = json_pack("{s:b, s:b, s:n, s:o, s:o}", "ok", false, "changed", false, "type",
                                  "destinations", outcome.destinations, "upkeep", outcome.upkeep);
 
-    if (!await_settings(run, config, err) || !backup_check_not_replaced(config, err) ||
+    if (!backup_check_not_moving(run, err) || !await_settings(run, config, err) ||
+        !backup_check_not_replaced(config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         (option->policy == NULL && !cx_policy_destinations(config, &dests, err)) ||
         !backup_finish_taking_keys(run, config, folder, err) ||

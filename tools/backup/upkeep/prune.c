@@ -159,7 +159,8 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
     CX_AUTO(cx_pruned_free) cx_pruned pruned = {0};
     size_t doubts = 0;
 
-    if ((spec->names == NULL &&
+    if (!backup_check_not_moving(run, err) ||
+        (spec->names == NULL &&
          !backup_check_recovered(
              run, spec->repo->node_id, spec->repo->name,
              spec->all_names || (spec->repo->finds_name && spec->repo->name == NULL), err)) ||
