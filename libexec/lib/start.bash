@@ -9,7 +9,7 @@ source "${BASH_SOURCE[0]%/*}/ports.bash"
 
 declare timeout service_config
 
-# lock_host: allows one bootstrap or recovery at a time on this host.
+# lock_host [SECONDS]: allows one bootstrap, recovery or move at a time on this host. It waits so long for another one.
 lock_host() {
     ! is_dry_run || return 0
     CX_RUNS=$(runs_directory --log-dir "${option[log_dir]:-/var/log/caxton}" --cluster "${option[cluster]}") # there may be no configuration yet
@@ -17,7 +17,7 @@ lock_host() {
     umask go-w # root trusts no file that others can change
     mkdir -p "$CX_RUNS"
     exec 9>>"$CX_RUNS/.bootstrap-lock"
-    flock -n 9 || give_up busy "another bootstrap or recovery is running on this host"
+    flock -w "${1-0}" 9 || give_up busy "another bootstrap or recovery is running on this host, or a move"
 }
 
 is_running() {

@@ -84,7 +84,7 @@ observe_old_server() {
     done
 }
 
-# set_up_unasked: the options of `caxton setup` suit any parts. The recovery is judged also if set-up has found problems.
+# set_up_unasked [OPTION…]: the options of `caxton setup` suit any parts. The recovery is judged also if set-up has found problems.
 set_up_unasked() {
     local status=0
     install_cx node-1
@@ -92,8 +92,8 @@ set_up_unasked() {
     make_cluster 1
     install -m 600 -o 1000 "$BATS_FILE_TMPDIR/visitor" "$MACHINES/node-1/var/tmp/key"
     as_user node-1 "install -m 600 /dev/stdin /var/tmp/passphrase <<<'correct horse'
-        sudo caxton setup --yes --kit recovery-kit.age --passphrase-file /var/tmp/passphrase --storage sftp://backups@10.0.0.9/~/caxton \
-            --credentials-file /var/tmp/key --host-key '$(<"$MACHINES/node-9/etc/ssh/ssh_host_ed25519_key.pub")'" \
+        sudo caxton setup --yes --kit recovery-kit.age --passphrase-file /var/tmp/passphrase --storage ${STORAGE:-sftp://backups@10.0.0.9/~/caxton} \
+            --credentials-file /var/tmp/key --host-key '$(<"$MACHINES/node-9/etc/ssh/ssh_host_ed25519_key.pub")' $*" \
         >"$seen/setup.json" 2>"$seen/setup.log" </dev/null || status=$?
     ((status <= 1)) || fail "setup: exit status $status: $(tail -n 20 "$seen/setup.log")"
 }

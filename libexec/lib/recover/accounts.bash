@@ -22,12 +22,32 @@ number_options() {
     fi
 }
 
+# note_made passwd|group|member NAME [GROUP]: for remove_gone_accounts.
+note_made() {
+    echo "$*" >>"$kept/work/made-accounts"
+}
+
+# remove_gone_accounts: those that an earlier run of a move has made, and that the old host has removed since.
+remove_gone_accounts() {
+    local kind name group
+    [[ -e $kept/work/made-accounts ]] || return 0
+    while read -r kind name group; do
+        if [[ $kind == member ]]; then
+            awk -F : -v group="$group" -v name=",$name," '$1 == group && index("," $4 ",", name) {found = 1} END {exit !found}' "$kept/work/etc/group" ||
+                gpasswd --delete "$name" "$group" &>/dev/null || true # it may be gone already
+        elif getent "$kind" -- "$name" >/dev/null && ! cut -d : -f 1 "$kept/work/etc/$kind" | grep -Fx -- "$name" >/dev/null && ! is_in_charge "$name"; then
+            if [[ $kind == passwd ]]; then userdel --force -- "$name"; else groupdel -- "$name"; fi &>/dev/null || true # the comparison names it
+        fi
+    done < <(tac "$kept/work/made-accounts")
+}
+
 make_groups() {
     local round name gid number
     for round in first second; do
         while IFS=: read -r name _ gid _; do
             ! getent group -- "$name" >/dev/null || continue
             number=$(number_options group --gid "$gid" "$round") || continue
+            note_made group "$name"
             tool groupadd "$number" -- "$name" 2>/dev/null || lack_account "group $name"
         done < <(read_old group)
     done
@@ -40,6 +60,7 @@ make_users() {
             ! getent passwd -- "$name" >/dev/null || continue
             number=$(number_options passwd --uid "$uid" "$round") || continue
             group=$(read_old group | awk -F : -v gid="$gid" '$3 == gid {print $1; exit}')
+            note_made passwd "$name"
             tool useradd "$number" --gid "${group:-nogroup}" --comment "$comment" --home-dir "$home" --shell "$shell" \
                 --no-create-home --no-user-group --no-log-init -K SUB_UID_COUNT=0 -K SUB_GID_COUNT=0 -- "$name" 2>/dev/null || lack_account "user $name"
         done < <(read_old passwd)
@@ -101,6 +122,7 @@ join_groups() {
             [[ $name != caxton?(-*) ]] || continue
             getent passwd -- "$name" >/dev/null || continue
             [[ " $(id -nG -- "$name") " != *" $group "* ]] || continue
+            note_made member "$name" "$group"
             tool usermod --append --groups "$group" -- "$name" &>/dev/null || lack_account "user $name"
         done
     done < <(grep -sE '^[^-+#:][^:]*:[^:]*:[0-9]+:.' "$kept/work/etc/group" || true)
@@ -110,7 +132,9 @@ join_groups() {
 make_accounts_of() {
     if is_step_done accounts || ! choose_backup "$1"; then return 0; fi
     make_kept
+    rm -rf "$kept/work/etc" # of an earlier backup
     fetch_files "$kept/work" '{below: ["/etc", "/var/lib/dpkg"]}' || fail_step "$(<"$scratch/reason")"
+    remove_gone_accounts
     # Once files are back, a number no longer says whose they are.
     if puts_rest_back && ! is_step_done numbers && is_node_data_pending; then
         clear_numbers group

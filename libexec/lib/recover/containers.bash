@@ -146,9 +146,9 @@ make_networks() {
     done
 }
 
-# list_planned FILTER: prints a part of each container of containers.jq.
+# list_planned FILTER [OPTION…]: prints a part of each container of containers.jq.
 list_planned() {
-    jq --slurpfile described "$scratch/services.json" -f "$lib/recover/containers.jq" "$facts" | jq -rc "$1"
+    jq --slurpfile described "$scratch/services.json" "${@:2}" -f "$lib/recover/containers.jq" "$facts" | jq -rc "$1"
 }
 
 has_container() {
@@ -173,7 +173,7 @@ make_container() {
     done
 }
 
-# make_docker_objects FILTER: makes all networks and volumes, and the containers that FILTER selects. It starts none. A container may
+# make_docker_objects FILTER [OPTION…]: makes all networks and volumes, and the containers that FILTER selects. It starts none. A container may
 # need a file or another container that comes later, so only start_containers reports a failure.
 make_docker_objects() {
     local object
@@ -182,7 +182,7 @@ make_docker_objects() {
     systemctl start docker.service 2>/dev/null || return 0
     make_networks
     while IFS= read -r object; do make_absent volume "$object"; done < <(list_absent volume)
-    while IFS= read -r object; do make_container "$object" </dev/null || true; done < <(list_planned "select(.is_early) | $1")
+    while IFS= read -r object; do make_container "$object" </dev/null || true; done < <(list_planned "select(.is_early) | $1" "${@:2}")
 }
 
 # prepare_containers_for_services: Compose would take the addresses of other networks, and a dump needs its container.

@@ -9,6 +9,8 @@
 #   is_tied    it has a link to a container with a stand-in, or shares something with one, so it is made after the loads
 #   request    for containers/create of Docker's API
 #   connects   {NETWORK: request for networks/NETWORK/connect}. Older releases of Docker take only one network at first
+#
+# With the argument for_drill, it prints a stand-in for each container of which there is a dump.
 
 def shared_modes: .NetworkMode, .PidMode, .IpcMode | select(. // "" | startswith("container:"));
 def shares_network: .host_config.NetworkMode // "" | startswith("container:");
@@ -66,7 +68,8 @@ def partners($host): .host_config | (shared_modes | ltrimstr("container:") | id_
 | [.containers[] | select(needs_stand_in($host)).name] as $replaced
 | .containers | sort_by([.host_config | shared_modes] != [], .created)[]
 | {name, image, is_running, is_early: has("is_of_unit")}
-  + if is_described then select(.is_running and anonymous_volumes != []) | {maker: "compose", is_early: true} + as_holder_of_volumes
+  + if $ARGS.named.for_drill then select(gets_dump($host)) | as_stand_in($host)
+    elif is_described then select(.is_running and anonymous_volumes != []) | {maker: "compose", is_early: true} + as_holder_of_volumes
     elif .is_of_unit then select(gets_dump($host)) | {maker: "unit"} + as_stand_in($host)
     elif needs_stand_in($host) then {maker: "recovery", stand_in: as_stand_in($host)} + as_it_was($host)
     else {maker: "recovery", is_tied: IN(partners($host); $replaced[])} + as_it_was($host) end

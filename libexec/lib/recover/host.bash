@@ -65,16 +65,20 @@ was_rest_on() {
     [[ -z $(described "$rest" .name) && $backup_id > $(jq -r '.backups[] | select(.name == null).id' "$recovering") ]]
 }
 
+# fetch_facts FILE: of the chosen backup, unless they are there.
+fetch_facts() {
+    [[ -s $1 ]] || tool cx-backup dump "$backup_id" cx-service/host.json "${backup_options[@]:1}" --component description --config /dev/null \
+        >"$1" 2>/dev/null ||
+        give_up invalid "backup $backup_id does not say what the lost host had: $(<"$scratch/reason")" "--at TIME takes an earlier backup"
+}
+
 look_at_rest() {
     kept=$(jq -r .kept "$recovering") facts=$scratch/old-host.json
     if was_begun_data_only; then option[data_only]=true; fi
     may_change_system && choose_backup "$rest" || return 0
     if is_rest_given_up && ! has_consent; then return 0; fi
     was_rest_on || return 0
-    if ! tool cx-backup dump "$backup_id" cx-service/host.json "${backup_options[@]:1}" --component description --config /dev/null \
-        >"$facts" 2>/dev/null; then
-        give_up invalid "backup $backup_id does not say what the lost host had: $(<"$scratch/reason")" "--at TIME takes an earlier backup"
-    fi
+    fetch_facts "$facts"
     [[ $(old_value .version) == 1 ]] || give_up invalid "backup $backup_id was made by a newer cx" "install that release on this host"
     if wants_same_name || ${option[rehearse]}; then option[same_name]=true; fi
     if ${option[data_only]}; then
@@ -172,10 +176,24 @@ finish_host() {
     report_refusals
 }
 
+# reopen_changed_steps: the old host goes on after the first step of a move.
+reopen_changed_steps() {
+    local entry
+    while IFS= read -r entry; do set_entry_undone "$entry"; done < <(jq -rs '
+        def differs(part): (.[0] | [part]) != (.[1] | [part]);
+        (select(differs(.packages, .inventory.diversion)) | "packages"),
+        (select(differs(.packages, .inventory.debconf)) | "all packages"),
+        (select(differs(.images)) | "images"),
+        (select(differs(.inventory | .CA, .file, .enabled, .masked)) | "choices")' "$kept/host.json" "$facts")
+    is_disk_back / || take_back_keys
+}
+
 keep_facts() {
     ! is_planned || return 0
     make_kept
-    install -m 0600 "$facts" "$kept/host.json"
+    if [[ -e $kept/host.json ]] && is_move; then reopen_changed_steps; fi
+    install -m 0600 "$facts" "$kept/host.json.new"
+    mv -T "$kept/host.json.new" "$kept/host.json"
     facts=$kept/host.json
     if ${option[same_name]}; then note_same_name; fi
     if puts_rest_back; then note_consent; fi

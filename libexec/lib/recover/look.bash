@@ -67,6 +67,10 @@ check_this_host() {
     [[ -z $name || ${option[node_id]:-$name} == "$name" ]] ||
         give_up exists "this host is the node $name, and can't become ${option[node_id]}" "run this on an empty host"
     option[node_id]=${option[node_id]:-$name}
+    has_preparation || return 0
+    name=$(jq -r .node_id "$preparation")
+    [[ ${option[node_id]:-$name} == "$name" ]] || give_up exists "a move has given this host the files of $name" "run this on an empty host"
+    option[node_id]=$name
 }
 
 # ---- who is alive
@@ -174,7 +178,7 @@ find_ca() {
 
 # ---- the plan
 
-# decide: writes the plan, and sets lost, ca_node and option[node_id]; or ends the script with the reason why nothing can be done.
+# decide [CA_URL [IS_AHEAD]]: writes the plan, and sets lost, ca_node and option[node_id]; or ends the script with the reason why nothing can be done.
 decide() {
     local own='{}' url refusal=() file=$CX_CONFIG.recovering
     ! is_recovered || file=$CX_CONFIG.recovered
@@ -183,16 +187,21 @@ decide() {
             '{lost, is_node: ($node != ""), has_ca: ($ca != "")}' "$file")
     fi
     ! ${option[rehearse]} || own='{"lost": "cluster", "has_ca": true}' # whichever node it rehearses, the copy needs a CA
-    url=$(find_ca)
+    url=${1-$(find_ca)}
     jq -n --slurpfile kit "$scratch/kit.json" --slurpfile survey "$scratch/survey.json" --slurpfile members "$scratch/members.json" \
-        --slurpfile answers "$scratch/answers" --arg url "$url" --arg wanted "${option[node_id]}" --argjson own "$own" \
+        --slurpfile answers "$scratch/answers" --arg url "$url" --arg wanted "${option[node_id]}" --argjson own "$own" --argjson is_ahead "${2-false}" \
         --arg host_name "$(uname -n | cut -d. -f1)" '{kit: $kit[0], hosts: $survey[0].hosts, members: $members[0].members,
-            answering: [$answers[] | select(.error | not)], ca_url: $url, wanted: $wanted, host_name: $host_name, own: $own}' |
+            answering: [$answers[] | select(.error | not)], ca_url: $url, wanted: $wanted, host_name: $host_name, own: $own, $is_ahead}' |
         jq -f "$lib/recover/plan.jq" >"$scratch/recovery.json"
     mapfile -t refusal < <(plan_value '.error // empty | .code, .message, .hint')
     ((${#refusal[@]} == 0)) || give_up "${refusal[@]}"
     lost=$(plan_value .lost) ca_node=$(plan_value .ca_node) option[node_id]=$(plan_value .node_id)
     is_id "${option[node_id]}" || give_up invalid "the storage names a node with an invalid name" "choose one with --node-id"
+    note_host
+}
+
+# note_host: writes what the survey has of the chosen node to $scratch/host.json.
+note_host() {
     jq --arg node "${option[node_id]}" '[.hosts[] | select(.node_id == $node)] | first // {backups: [], trusted_keys: []}' \
         "$scratch/survey.json" >"$scratch/host.json"
 }

@@ -208,10 +208,20 @@ choose_packages() {
         --args "$@" <"$facts")
 }
 
-# list_wanted_packages: the absent ones, and those that were held in another version than this host has.
+# list_outdated_packages: those that an earlier run of a move has installed, and that the old host has upgraded since.
+list_outdated_packages() {
+    local name version present
+    while read -r name version present; do
+        if dpkg --compare-versions "$present" lt "$version"; then echo "$name"; fi
+    done < <(old_value '.packages[] | "\(.name) \(.version)"' | awk 'FILENAME == ARGV[1] {is_own[$1]; next} FILENAME == ARGV[2] {here[$1] = $2; next}
+        !($1 in is_own) && here[$1] != "" && here[$1] != $2 {print $0, here[$1]}' "$kept/work/own-packages" <(dpkg-query --show --showformat '${Package} ${Version}\n') -)
+}
+
+# list_wanted_packages: the absent and outdated ones, and those that were held in another version than this host has.
 list_wanted_packages() {
     local name version
     list_absent_packages
+    if is_move && ! is_other_release; then list_outdated_packages; fi
     while read -r name version; do
         [[ $name =~ $of_machine || $(dpkg-query --show --showformat '${Version}' -- "$name" 2>/dev/null) == @(|"$version") ]] || echo "$name"
     done < <(is_other_release || old_value '.packages[] | select(.is_held) | "\(.name) \(.version)"')

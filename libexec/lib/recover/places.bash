@@ -110,6 +110,13 @@ write_plan() {
         + ('"$1"')' "$recovering" >"$scratch/fates.json"
 }
 
+# name_placed_list SUBJECT: for a move, gives the plan the list of what it has put in place of that service or disk.
+name_placed_list() {
+    is_move || return 0
+    jq -c --arg file "$kept/work/placed-${1//\//%}" '.placed = $file' "$scratch/fates.json" >"$scratch/fates.new"
+    mv "$scratch/fates.new" "$scratch/fates.json"
+}
+
 # count_files: prints what the plan would do with the files of the chosen backup. In doubt there are some.
 count_files() {
     cx-restore run "${backup_options[@]}" --component files --recovery "$scratch/fates.json" --target "$kept/none" --dry-run --quiet \
@@ -148,6 +155,7 @@ keep_replaced() {
 # restore_disk PATH: the rest's files on that disk.
 restore_disk() {
     write_plan '{below: [$disk], untouched: [$disks[] | select(startswith($disk | rtrimstr("/") + "/"))]}' --arg disk "$1"
+    name_placed_list "$1"
     put_aside --with-rights || fail_step "$(<"$scratch/reason")"
     restore_chosen --component files --recovery "$scratch/fates.json" --target / --with-rights || fail_step "$(<"$scratch/reason")"
     keep_replaced
@@ -166,6 +174,7 @@ restore_service_files() {
         return
     fi
     write_plan '{$paths, untouched: $unready}' --argjson paths "$(described "$1" '.backup.paths | map(rtrimstr("/")) | tojson')" || return
+    name_placed_list "$1" || return
     if [[ $(count_files | jq .aside_files) != 0 ]]; then
         put_aside "${rights[@]}" || return
         add_note "Files of the old machine, such as those of its disks and network, are in $kept/old."
@@ -182,11 +191,30 @@ add_lines() {
         printf "%s\n" "$lines" >>"$1"' add_lines "$1"
 }
 
+# note_added_keys FILE: remembers the keys that only the old host has there.
+note_added_keys() {
+    mkdir -p "$kept/work/added-keys${1%/*}"
+    grep -vFx -f <(as_owner "${1%/*}" cat "$1") "$kept/old$1" >>"$kept/work/added-keys$1" || true
+}
+
+# take_back_keys: a key may have been removed on the old host since. The next merge adds the others again.
+take_back_keys() {
+    local path
+    while IFS= read -rd '' path; do
+        rm -f "$kept/old/$path"
+        as_owner "/${path%/*}" bash -c '[[ -f $1 ]] || exit 0
+            cp -p "$1" "$1.new" && { grep -vFx -f - "$1" >"$1.new" || (($? == 1)); } && mv "$1.new" "$1"' take_back "/$path" <"$kept/work/added-keys/$path"
+        rm "$kept/work/added-keys/$path"
+    done < <(find "$kept/work/added-keys" -type f -printf '%P\0' 2>/dev/null)
+}
+
 merge_old_files() {
     local path
     [[ -d $kept/old ]] && ! ${option[data_only]} || return 0 # an intruder's key may be among them
     while IFS= read -rd '' path; do
-        if [[ -f /$path ]]; then add_lines "/$path" <"$kept/old/$path"; fi
+        [[ -f /$path ]] || continue
+        if is_move; then note_added_keys "/$path"; fi
+        add_lines "/$path" <"$kept/old/$path"
     done < <(find "$kept/old" -type f -path '*/.ssh/authorized_keys' -printf '%P\0')
     merge_old_hosts
 }

@@ -7,6 +7,7 @@
 #   ca_url     where the kit's CA answers, or ""
 #   wanted     the name that is asked for, or ""; host_name: that of this host
 #   own        {is_node, has_ca, lost}: what an earlier run on this host has done; all false or null without one
+#   is_ahead   it is the first step of a move: the wanted node still lives, and the plan is for the time when it has stopped
 #
 # Output: {error: {code, message, hint}}, or {lost, node_id, ca_node, ca_url, living: [members], others: [lost names],
 # unseen: [members without a proof in the storage, if no node answers]}.
@@ -17,7 +18,7 @@ def refuse($code; $message; $hint): {error: {code: $code, message: $message, hin
 def line($name): "sudo caxton recover --kit FILE --node-id \($name) --same-name";
 
 . as $in
-| (if .own.is_node then .wanted else null end) as $self
+| (if .own.is_node or .is_ahead then .wanted else null end) as $self
 | [.members[] | select(.status | among(["alive", "suspect", "leaving"])) | select(.node_id != $self)] as $living
 | ([$living[].node_id, .answering[].node_id] - [$self] | unique) as $alive
 | ([.hosts[].node_id, .members[].node_id, .kit.node_id] | unique) as $known
@@ -36,7 +37,7 @@ def line($name): "sudo caxton recover --kit FILE --node-id \($name) --same-name"
 | ([($living[] | select((.addr // "" | host_of) == $ca_address).node_id),
     ($ca_hosts[] | select(among($alive))),
     (.hosts[] | select($ca_address and .has_ca and (.ca_url // "" | host_of) == $ca_address).node_id),
-    ($ca_hosts[] | select($ca_address))] | first) as $ca_node
+    ($ca_hosts[] | select($ca_address))] | first | if $in.is_ahead and . == $in.wanted then null else . end) as $ca_node
 | (if .wanted != "" then .wanted
    elif .host_name | among($known - $alive) then .host_name
    elif $lost | length == 1 then $lost[0]
@@ -44,17 +45,17 @@ def line($name): "sudo caxton recover --kit FILE --node-id \($name) --same-name"
    else null end) as $name
 | if $name == null and $lost == [] then
       refuse("exists"; "no node is lost; alive: \($alive | join(", "))";
-          "--node-id NAME brings back a node that was removed\($known - $alive | if . == [] then "" else ": " + join(", ") end)")
+          "to move a living one here: sudo caxton move --kit FILE. --node-id NAME brings back a node that was removed\($known - $alive | if . == [] then "" else ": " + join(", ") end)")
   elif $name == null then
       refuse("usage"; "several nodes are lost: \($lost | join(", "))"; "name one with --node-id")
   elif $name | among($known) | not then
       refuse("not_found"; "the cluster \(.kit.cluster) has no node \($name)"; "its nodes are \($known | join(", "))")
   elif $name | among($alive) then
-      refuse("exists"; "\($name) is alive"; "only a lost host can be replaced: switch it off first, or name another node")
+      refuse("exists"; "\($name) is alive"; "only a lost host can be recovered; to move a living one here: sudo caxton move --kit FILE --node-id \($name)")
   elif .own.has_ca and any($living[]; .node_id != $name and (.addr // "" | host_of) == $ca_address) then
       refuse("exists"; "another host has taken the CA since this recovery began: it answers at \(.ca_url)"; "empty this host, and begin again")
   elif (.own.has_ca | not) and $ca_node == $name then
-      refuse("exists"; "the host of \($name) is alive: its CA answers at \(.ca_url)"; "start its node there, or switch that host off first")
+      refuse("exists"; "the host of \($name) is alive: its CA answers at \(.ca_url)"; "start its node there; to move it here: sudo caxton move --kit FILE --node-id \($name)")
   elif (.own.has_ca | not) and $ca_node and $alive == [] then
       refuse("unavailable"; "the CA answers at \(.ca_url), but no node does"; "start the node of that host first")
   elif (.own.has_ca | not) and $ca_node == null and ($name | among($ca_hosts) | not) then

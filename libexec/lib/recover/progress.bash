@@ -33,10 +33,17 @@
 #   sources_aside      the old sources of apt and of the time that are not restored in their place
 #   refused, told      {PATH: reason} for settings that would lock the caller out, and the paths that a result has shown
 #   previous, notes    for the result
+#   move_options       of the first step of a move, which has prepared this host
+#   code, awaits_claim   of its last step: the hand-over's code; nothing is stored yet, so the old host may still take the move back
+#
+# The first step of a move keeps its progress in $preparation. A later run, or a recovery, goes on from there with newer backups.
 #
 # The node, cx-backup, bootstrap and dr-drill read `pending` or `held_since`, too.
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+
+preparation=/var/lib/caxton-move.json
+keys_of_move='{}' # that draft_progress adds
 
 # ---- the file
 
@@ -45,27 +52,51 @@ ask_progress() {
     jq -e --arg name "${2-}" "$1" "$recovering" >/dev/null
 }
 
-# change_progress FILTER [NAME]: changes the file by a filter of jq, in which NAME is $name.
-change_progress() {
+# change_progress FILTER [NAME]: changes the file by a filter of jq, in which NAME is $name. A move does so from several processes.
+change_progress() (
     if is_dry_run; then return 0; fi
+    exec {lock}<"${recovering%/*}"
+    flock "$lock"
     jq -c --arg name "${2-}" "$1" "$recovering" >"$recovering.new"
     chmod 0644 "$recovering.new"
     sync "$recovering.new"
     mv -T "$recovering.new" "$recovering"
-    sync "$(dirname "$recovering")"
-}
+    sync "${recovering%/*}"
+)
 
 is_entry_done() { ask_progress 'any(.done[]?; . == $name)' "$1"; }
 is_entry_pending() { ask_progress 'any(.pending[]?; . == $name)' "$1"; }
 set_entry_done() { change_progress '.pending -= [$name] | .done = ((.done // []) - [$name] + [$name])' "$1"; }
+set_entry_undone() { change_progress '.done -= [$name]' "$1"; }
 set_entry_pending() { change_progress '.pending = (.pending - [$name] + [$name])' "$1"; }
+
+has_preparation() { may_change_system && [[ -e $preparation ]]; }
+
+# read_preparation: prints what holds for newer backups, too. keep_facts reopens the steps whose facts have changed.
+read_preparation() {
+    jq '{kept, same_name, disks, filled_mounts, sources_aside, refused, told, previous, move_options, held_since: (now | todate),
+         installed: (select(any(.done[]; . == "files below /") | not).installed // null),
+         done: [.done[] | select(IN("consent", "numbers", "name", "settings of sshd", "packages", "all packages", "images", "choices"))]}
+        | del(.[] | nulls)' "$preparation"
+}
+
+read_earlier_progress() {
+    if [[ -e $CX_CONFIG.recovering ]]; then
+        cat "$CX_CONFIG.recovering"
+    elif has_preparation; then
+        read_preparation
+    else
+        jq -n '{held_since: (now | todate)}'
+    fi
+}
 
 # draft_progress: writes what pin_backups will save. A recovery that begins holds the host's work back.
 draft_progress() {
     recovering=$scratch/recovering
-    { cat "$CX_CONFIG.recovering" 2>/dev/null || jq -n '{held_since: (now | todate)}'; } | jq -c --slurpfile plan "$scratch/recovery.json" --slurpfile backups "$scratch/backups.json" \
-        --arg scratch "$scratch" --arg at "${option[at]}" --argjson force "${option[force]}" --argjson data_only "${option[data_only]}" '
-        {format: 1, $at, kept: "/var/lib/lost-host/\(now | strftime("%Y%m%dT%H%M%SZ"))", pending: ["node", "service \($backups[0][].name | strings)"], done: []} + .
+    read_earlier_progress | jq -c --slurpfile plan "$scratch/recovery.json" --slurpfile backups "$scratch/backups.json" \
+        --arg scratch "$scratch" --arg at "${option[at]}" --argjson force "${option[force]}" --argjson data_only "${option[data_only]}" \
+        --argjson of_move "$keys_of_move" '
+        {format: 1, $at, kept: "/var/lib/lost-host/\(now | strftime("%Y%m%dT%H%M%SZ"))", pending: ["node", "service \($backups[0][].name | strings)"], done: []} + . + $of_move
         + ($plan[0] | {node_id, lost}) + {scratch: $scratch, backups: [$backups[0][] | select(.opens)]}
         | .data_only = (.data_only or $data_only)
         | .pending -= [$backups[0][] | select($force and .name and (.opens | not)) | "service \(.name)"]' >"$scratch/recovering"
@@ -81,6 +112,7 @@ save_progress() {
 # close_progress: ends the recovery, unless something is missing.
 close_progress() {
     if [[ -s $scratch/missing || ! -e $CX_CONFIG.recovering ]] || is_dry_run; then return 0; fi
+    if has_preparation; then rm "$preparation"; fi
     mv -T "$CX_CONFIG.recovering" "$CX_CONFIG.recovered"
     sync "${CX_CONFIG%/*}"
     rm -rf "$kept/work"
@@ -256,6 +288,14 @@ was_refusal_told() { ask_progress 'any(.told[]?; . == $name)' "$1"; }
 note_refusals_told() {
     if [[ -e $recovering ]] && ask_progress .refused; then change_progress '.told = (.refused | keys)'; fi
 }
+
+# ---- a move
+
+is_move() { ask_progress .move_options; }
+
+# awaits_claim: may be asked before there is a draft.
+awaits_claim() { [[ -e $CX_CONFIG.recovering ]] && recovering=$CX_CONFIG.recovering ask_progress .awaits_claim; }
+note_claim() { change_progress 'del(.awaits_claim)'; }
 
 # ---- for the result
 

@@ -5,6 +5,8 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2016 # recover/data.bash declares the variables; jq has its own
 
+database_units='^(postgresql|mariadb|mysql|redis|valkey|mongo)'
+
 read_descriptions() {
     cx-config services --json >"$scratch/services.json" 2>/dev/null || true # 1: a description can't be used
     [[ -s $scratch/services.json ]] || echo '{"services":[]}' >"$scratch/services.json"
@@ -129,8 +131,14 @@ make_needed_directories() {
     done < <(jq -rs -f "$lib/recover/needs.jq" "$scratch/needs-$1")
 }
 
+# read_plan NAME: of the chosen backup, unless that is known.
+read_plan() {
+    [[ -s $scratch/plan-$1 ]] || tool cx-restore plan "${backup_options[@]}" --target "$scratch/unused" >"$scratch/plan-$1" 2>/dev/null
+}
+
+# has_component NAME COMPONENT
 has_component() {
-    jq -e --arg part "$1" 'any(.components[]; .name == $part)' "$scratch/plan.json" >/dev/null
+    jq -e --arg part "$2" 'any(.components[]; .name == $part)' "$scratch/plan-$1" >/dev/null
 }
 
 restore_service_streams() {
@@ -141,7 +149,7 @@ restore_service_streams() {
 # cx-restore starts the database, then the rest, and runs `after_restore`.
 restore_part() {
     ! is_part_back "$1" "$2" || return 0
-    if has_component "$2" || [[ $2 == streams && -n $(described "$1" '.backup.after_restore // empty') ]]; then
+    if has_component "$1" "$2" || [[ $2 == streams && -n $(described "$1" '.backup.after_restore // empty') ]]; then
         if ! { [[ $2 != files ]] || switch_units stop "$1"; } || ! "restore_service_$2" "$1"; then
             is_failed=true
             return
@@ -166,7 +174,7 @@ has_resting_container() {
 restore_service() {
     local is_failed=false reason
     choose_backup "$1"
-    tool cx-restore plan "${backup_options[@]}" --target "$scratch/unused" >"$scratch/plan.json" 2>/dev/null || is_failed=true
+    read_plan "$1" || is_failed=true
     $is_failed || restore_part "$1" files
     if ! $is_failed; then
         ! needs_certificate "$1" || replace_certificate "$1"
@@ -178,7 +186,7 @@ restore_service() {
         lack_service "$1" "$reason"
         return
     fi
-    [[ -z $(described "$1" '.backup.streams // {} | keys[]') ]] || has_component streams ||
+    [[ -z $(described "$1" '.backup.streams // {} | keys[]') ]] || has_component "$1" streams ||
         lack_data "$1" "backup $backup_id has no dump: the lost host did not have the primary" "copy the data from the primary, as for a new replica"
     replace_stand_ins_of "$1"
     switch_units start "$1" || true # it may need a service that comes later: finish_service tries again
@@ -257,7 +265,7 @@ report_undescribed() {
 
 # list_in_order: prints the described services: databases, then applications with a dump, then the rest.
 list_in_order() {
-    jq -r '.services | sort_by([.units[]? | test("^(postgresql|mariadb|mysql|redis|valkey|mongo)")] as $databases
+    jq -r --arg pattern "$database_units" '.services | sort_by([.units[]? | test($pattern)] as $databases
         | [$databases == [] or ($databases | all | not), (.backup.streams | length == 0)])[].name' "$scratch/services.json"
 }
 

@@ -15,11 +15,13 @@ only_restored() {
     grep -E '^[A-Za-z0-9][-A-Za-z0-9_.:@\\]*\.(service|socket|timer|path)$' | grep -vE -e "$machine_units" -e "$units_with_own_step" | sort -u || true
 }
 
+vpn_units='^(wg-quick@|tailscaled[.]|openvpn|zerotier|strongswan|ipsec[.])'
+
 # without_running_vpn: prints the other units of stdin. The caller may be here by that VPN.
 without_running_vpn() {
     local unit
     while IFS= read -r unit; do
-        if [[ $unit == @(wg-quick@*|tailscaled.*|openvpn*|zerotier*) ]] && systemctl is-active --quiet -- "$unit"; then continue; fi
+        if [[ $unit =~ $vpn_units ]] && systemctl is-active --quiet -- "$unit"; then continue; fi
         echo "$unit"
     done
 }
@@ -47,23 +49,32 @@ list_lingering() {
     } | sort -u
 }
 
+# write_holds TEXT UNIT…: gives each that drop-in.
+write_holds() (
+    (($# > 1)) || return 0
+    umask 022
+    units=("${@:2}") units=("${units[@]/#/$holds/}")
+    mkdir -p "${units[@]/%/.d}"
+    for unit in "${units[@]}"; do echo "$1" >"$unit.d/caxton-recovery.conf"; done
+)
+
 # hold_units: a step, and again when packages have brought more.
 hold_units() {
-    local unit name units=()
     if is_planned || [[ ! -d /run/systemd/system ]] || is_disk_back /; then return 0; fi
+    hold_and_stop_units
+}
+
+# hold_and_stop_units: a move may wait for days, in which this host boots and people log in. So it holds all users' managers.
+hold_and_stop_units() {
+    local name units=() text=$'# Until caxton recover or move has restored all data.\n[Unit]\nConditionPathExists=!/'
     [[ -e $kept/work/own-units ]] || read_facts running | jq -r '.enabled[]' >"$kept/work/own-units"
     mapfile -t units < <(
-        list_restored_units | without_running_vpn
-        printf '%s\n' {cron,anacron,atd}.service anacron.timer
+        { list_restored_units && old_value '.running[]' | only_restored; } | sort -u | without_running_vpn
+        printf '%s\n' {cron,anacron,atd,rc-local}.service anacron.timer
         for name in $(list_lingering); do is_in_charge "$name" || echo "user@$(id -u -- "$name").service"; done
     )
-    (
-        umask 022
-        for unit in "${units[@]}"; do
-            mkdir -p "$holds/$unit.d"
-            printf '%s\n' '# Until caxton recover has restored all data.' '[Unit]' 'ConditionPathExists=!/' >"$holds/$unit.d/caxton-recovery.conf"
-        done
-    )
+    write_holds "$text" "${units[@]}"
+    if is_move; then write_holds "$text" user@.service; fi
     sync -f "$holds"
     systemctl daemon-reload
     systemctl stop -- "${units[@]}" 2>/dev/null || true # most are not installed yet

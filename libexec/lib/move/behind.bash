@@ -1,0 +1,57 @@
+# move/behind.bash: lists what no backup has, and so stays behind on the old host of a move; sourced by move.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2016 # recover/data.bash declares the variables; jq has its own
+
+# measure WHAT: prints {what, bytes} for the paths on stdin, each with a NUL. bytes is null if counting takes too long.
+measure() {
+    local bytes
+    bytes=$({ timeout 20 du --total --summarize --one-file-system --apparent-size --block-size 1 --files0-from - 2>/dev/null || true; } |
+        sed -n 's/\ttotal$//p' | integer null) # files come and go
+    [[ $bytes == 0 ]] || jq -nc --arg what "$1" --argjson bytes "$bytes" '{$what, $bytes}'
+}
+
+# find_excluded PATTERN DIRECTORY…: as a backup matches its `exclude`.
+find_excluded() {
+    local test=(-name "${1%/}")
+    if [[ $1 == /* ]]; then
+        compgen -G "${1%/}" | tr '\n' '\0' || true # there may be none
+        return
+    fi
+    if [[ ${1%/} == */* ]]; then test=(-path "*/${1%/}"); fi
+    if [[ $1 == */ ]]; then test+=(-type d); fi
+    timeout 20 find "${@:2}" -xdev "${test[@]}" -prune -print0 2>/dev/null || true
+}
+
+measure_left_out() {
+    local words=() path
+    while IFS=$'\x1f' read -ra words; do
+        find_excluded "${words[@]}" | measure "${words[0]} (left out)"
+    done < <(jq -r '.services[].backup | values | (.exclude[]? | select(startswith("!") or . == "/etc/mysql/debian-start" | not)) as $pattern
+        | [$pattern] + .paths | join("\u001f")' "$scratch/services.json" | sort -u)
+    jq -c '.services[].backup | values | (.exclude_file | arrays[], strings | "what \(.) leaves out"), (select(.exclude_caches) | "directories with a CACHEDIR.TAG")
+        | {what: ., bytes: null}' "$scratch/services.json" | sort -u
+    while IFS= read -r path; do
+        printf '%s\0' "$path" | measure "$path (in no backup)"
+    done < <(jq -r '.unsaved[] | select(.has_live_files | not).path' "$scratch/unsaved.json")
+}
+
+# measure_containers: what they have written outside of their volumes. Podman's storage is saved whole.
+measure_containers() {
+    [[ -e /run/docker.pid ]] || return 0
+    docker ps --all --quiet | xargs -r timeout 60 docker container inspect --size |
+        jq -c '.[] | select(.SizeRw > 0) | {what: "what the container \(.Name[1:]) has written outside of its volumes", bytes: .SizeRw}' ||
+        echo '{"what": "what containers have written outside of their volumes", "bytes": null}'
+}
+
+# list_staying_behind: prints [{what, bytes}].
+list_staying_behind() {
+    local path
+    {
+        measure_left_out
+        find /var/log -xdev -type f -print0 | measure "the logs in /var/log"
+        for path in /tmp /var/tmp; do
+            find "$path" -xdev -path "$scratch" -prune -o -type f -print0 2>/dev/null | measure "the files in $path" || true
+        done
+        measure_containers
+    } | jq -cs .
+}

@@ -1,0 +1,235 @@
+# move/finish.bash: the last command of a move, on the new host: a recovery from the last backups, in the order that starts the team's
+# services soonest; sourced by move.
+#
+# The point of no return is the claim, which stores the revocation of the old node. Until then this host stores nothing and serves
+# nothing, so the old one may take the move back. The claim comes after all files, and after the dumps of the database servers.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+
+code=""
+
+# ---- the code
+
+# read_code: a pipe has it only when the hand-over has ended.
+read_code() {
+    if [[ ${option[finish]} == - && -t 0 ]]; then
+        ask "Code of the hand-over: "
+        option[finish]=$reply
+    fi
+    if [[ ${option[finish]} == - ]]; then
+        code=$(find_code) || give_up invalid "the hand-over has printed no code, so nothing was changed here" \
+            "its own messages say why. On the old server, sudo caxton move --hand-over goes on, or prints the code again"
+    else
+        code=$(find_code <<<"${option[finish]}") || give_up usage "--finish: ${option[finish]@Q} is no code of a hand-over" "a code looks like 5f3a-09c1-d27e"
+    fi
+}
+
+list_chosen_repos() {
+    jq -r '[.backups[] | select(.opens).repo] | unique[]' "$scratch/host.json"
+}
+
+# list_newest: writes the newest backup of each name to $scratch/newest.json. That is much quicker than a survey.
+list_newest() {
+    local repo
+    while IFS= read -r repo; do
+        tool cx-backup list --newest --repo "$repo" --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" --config /dev/null --json </dev/null |
+            jq -c --arg repo "$repo" '.backups[] | {name, id, created_at, $repo}' || return
+    done < <(list_chosen_repos) >"$scratch/listed"
+    jq -s 'group_by(.name) | map(reverse | max_by(.id))' "$scratch/listed" >"$scratch/newest.json"
+}
+
+is_code_valid() { # CODE
+    jq -r '.[].id' "$scratch/newest.json" | list_named_ids "$1" >"$scratch/named"
+}
+
+describe_void_code() {
+    echo "the code $code does not name the newest backups of ${option[node_id]}, of which the last is $(jq -r 'map(.id) | max' "$scratch/newest.json")"
+}
+
+void_code_hint="if it is typed right, the old server has taken the move back, and serves. There, sudo caxton move --hand-over prints a new code"
+
+# choose_last_backups: the survey may be older than they are. The key that it has found for the node has signed them all, or no restore
+# accepts them.
+choose_last_backups() {
+    jq --rawfile named "$scratch/named" --slurpfile host "$scratch/host.json" 'first($host[0].backups[] | select(.name == null and .opens)) as $node
+        | map(select(IN(.id; ($named / "\n")[])) + {opens: true, trusted_key: $node.trusted_key})' "$scratch/newest.json" >"$scratch/backups.json"
+    keys_of_move=$(jq -c --arg code "$code" '. + {$code, awaits_claim: true}' <<<"$keys_of_move")
+}
+
+# keep_last_backups: a second run has those of the first.
+keep_last_backups() {
+    choose_backups
+    jq --slurpfile state "$CX_CONFIG.recovering" 'map(select(IN(.id; $state[0].backups[].id)))' "$scratch/backups.json" >"$scratch/kept-backups.json"
+    mv "$scratch/kept-backups.json" "$scratch/backups.json"
+}
+
+# look_for_finish: all that needs no code comes first, while the hand-over at the other end of a pipe is still at work.
+look_for_finish() {
+    local begun_with
+    refuse_old_host finish
+    [[ ${option[finish]} == - ]] || read_code
+    recall_options
+    [[ -n ${option[kit]} ]] || give_up usage "no move has prepared this host" "add --kit FILE; this then fetches everything, which takes longer"
+    if [[ ! -t 0 && -z ${option[passphrase_file]} ]] && (: </dev/tty) 2>/dev/null; then open_kit </dev/tty; else open_kit; fi
+    check_this_host
+    survey_storage
+    choose_moving_node
+    note_host
+    [[ -n $code ]] || read_code
+    recover_line="sudo caxton move --finish $code"
+    begun_with=$(cat "$CX_CONFIG".recover{ing,ed} 2>/dev/null | jq -rn 'first(inputs) | .code // "none"') || true
+    if [[ -n $begun_with ]] && ! awaits_claim; then
+        [[ $begun_with == "$code" ]] || give_up exists "this host has become ${option[node_id]} without the code $code" "run this on the new server"
+        return
+    fi
+    list_newest
+    is_code_valid "$code" || give_up invalid "$(describe_void_code)" "$void_code_hint"
+    if [[ -n $begun_with && $begun_with != "$code" ]]; then drop_void_finish; fi
+}
+
+# ---- steps
+
+# survey_again: for start_beside. The settings may have changed while the first survey waited for the code.
+survey_again() {
+    rm "$scratch/survey.json"
+    survey_storage
+}
+
+# start_lone_node: for start_beside. It is what the services need of restore_node. Nobody else sees a lone host's revocations.
+start_lone_node() {
+    local name
+    for name in restore_ca revoke_lost_node certify_node trust_ca restore_files restore_data serve_ca record_backup_key forget_lost_nodes start_node; do
+        "$name"
+    done
+    run_id=move add_silence '*' "${option[node_id]}" 1800
+}
+
+await_node() {
+    ! is_planned || return 0
+    await_beside
+    mapfile -t known_packages < <(jq -r '.settings[]' "$scratch/survey.json")
+    adopt_settings
+    take_settings
+    outcome=ok detail=""
+}
+
+# load_databases: only those of a service that is nothing but a database server. Any other load starts what takes orders.
+load_databases() {
+    local name filled=()
+    ! is_planned || return 0
+    restore_described_files
+    read_descriptions
+    for name in $(jq -r --arg databases "$database_units" '.services[]
+        | select(.backup.streams | length > 0) | select(.units != [] and all(.units[]; test($databases))).name' "$scratch/services.json"); do
+        recover_described "$name"
+        is_part_back "$name" streams || ! is_service_pending "$name" || touch "$scratch/lacks-dump"
+    done
+}
+
+has_all_files() {
+    local name
+    are_rest_files_back || return 1
+    for name in $(list_saved_services); do is_part_back "$name" files || return 1; done
+}
+
+# stop_without_data: ends the script before the point of no return, if something keeps the services from starting.
+stop_without_data() {
+    if is_dry_run || ! awaits_claim; then return 0; fi
+    if has_all_files && [[ ! -e $scratch/lacks-dump && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    await_beside
+    end_run 'done'
+    jq -n --arg node "${option[node_id]}" --slurpfile missing "$scratch/missing" --arg line "$recover_line" \
+        '{stage: "unfinished", node_id: $node, missing: ($missing | unique), next: [$line]}' | print_move_result || true
+    exit 1
+}
+
+# check_code: a person may have lost patience, and taken the move back.
+check_code() {
+    if is_planned || ! awaits_claim; then return 0; fi
+    list_newest
+    is_code_valid "$code" || give_up_step invalid "$(describe_void_code)" "$void_code_hint"
+}
+
+# claim_name: an --undo makes its backup and then looks for the claim; this claims and then looks for a backup. So one sees the other.
+claim_name() {
+    local repos
+    if is_planned || ! awaits_claim; then return 0; fi
+    check_code
+    say "from here on the move can't be taken back. If this is interrupted, run it again: $recover_line"
+    mapfile -t repos < <(list_chosen_repos | sed 's/^/--repo=/')
+    tool cx-backup records "${repos[@]}" --json >"$scratch/records.json" ||
+        fail_step "$(jq -er 'first(.destinations[].reason | strings)' "$scratch/records.json" || cat "$scratch/reason")"
+    check_code
+    note_claim
+}
+
+# end_silence: the names of the sites lead to the old server until DNS has the new address.
+end_silence() {
+    ! is_planned || return 0
+    if [[ -n $(described websites .name) ]]; then
+        run_id=move add_silence '*' websites 3600
+        add_note "The checks of your websites are silenced for an hour, so that DNS can follow."
+    fi
+    run_id=move end_silences "${option[node_id]}"
+}
+
+# ---- the command
+
+take_data() {
+    local name is_lone=false
+    if [[ $lost == cluster ]] && awaits_claim && ! is_dry_run; then is_lone=true; fi
+    accept_data_losses
+    if $is_lone; then
+        start_beside node start_lone_node
+        [[ ${option[finish]} != - ]] || start_beside survey survey_again
+    fi
+    if ! is_dry_run; then
+        for name in $(list_saved_services); do start_beside "notes-$name" read_service_notes "$name"; done
+    fi
+    prepare_host
+    fetch_host
+    stop_without_data
+    if $is_lone; then
+        run_step node await_node
+    else
+        await_beside
+        run_step node check_code
+        restore_node
+    fi
+    run_step finish load_databases
+    stop_without_data
+    run_step finish claim_name
+}
+
+finish_move() {
+    local result is_new=true
+    look_for_finish
+    plan_move false
+    touch "$scratch"/{restored,missing,backups.json}
+    if is_recovered; then
+        facts=$(jq -r .kept "$CX_CONFIG.recovered")/host.json rest_mode=back
+        cp "$CX_CONFIG" "$scratch/config.yaml"
+        is_new=false make_result | add_advice | jq '.stage = "finished"' | print_move_result
+        return
+    fi
+    if [[ -e $CX_CONFIG.recovering ]]; then keep_last_backups; else choose_last_backups; fi
+    look_at_backups
+    confirm_move
+    lock_host 60
+    begin_run move "$(jq -c '{node_id, stage: "finish"}' "$scratch/recovery.json")"
+    is_dry_run || changed=true
+    run_step prepare pin_backups
+    run_step prepare write_config
+    take_data
+    run_step finish restore_all_services
+    run_step host start_host_units
+    restore_node
+    finish_host
+    resume_work
+    run_step finish end_silence
+    result=$(make_result | add_advice | jq -c --argjson ports "$(is_dry_run && echo '[]' || list_open_ports)" '. + {stage: "finished", open_ports: $ports}')
+    close_progress
+    end_run 'done'
+    if [[ -e $CX_CONFIG.recovering ]]; then note_refusals_told; fi
+    print_move_result <<<"$result"
+}

@@ -1,0 +1,36 @@
+# The result of a command of `caxton move`, for a person at the terminal.
+def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?") | gsub("lost host"; "old host"); # the texts of a recovery may come from a backup
+def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
+
+def behind($title): .stays_behind // [] | select(length > 0) | $title, (.[] | "  \(.what | plain)\(if .bytes then ", \(.bytes | size)" else "" end)");
+def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)");
+
+if .stage == "asking" then behind("No backup has these, so they stay behind:")
+else "", (
+    if .dry_run then "Dry run: nothing was changed.", missing("This would not fit:")
+    elif .stage == "prepared" then
+        "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
+        (.notes[] | plain), missing("This does not fit yet:"),
+        "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
+    elif .stage == "handed_over" then
+        "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
+        "Next, on the new server:", "    \(.next[0])"
+    elif .stage == "undone" then
+        if .changed then "\(.node_id) serves again." else "\(.node_id) has not handed over: nothing has changed." end,
+        (.notes[] | plain), missing("This has not started again:")
+    elif .stage == "unfinished" then
+        "The move is not finished, and none of your services has started here.", missing("Still missing:"),
+        "To go back instead, on the old server:", "    sudo caxton move --undo"
+    else
+        if .changed then "This server is \(.node_id) now." else "This server is \(.node_id) already: nothing has changed." end,
+        (.previous | select(length > 0) | "What this server had there before is in:", "  \(.[] | plain)"),
+        (.notes[] | plain),
+        (.owner_certificate | strings | "Your owner's certificate is in \(.): that is root on all hosts."),
+        missing("Still missing:"),
+        (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see doc/install.md#ports"),
+        "", behind("These have stayed behind, on the old server:"),
+        (select(.vpn != []) | "Both machines now have the keys of \(.vpn | map(plain) | join(", ")). Stop that on the old one."),
+        "Now point \(if .names == [] then "the old server's names" else "these names" end) at \(.addresses | join(" and "))\(if .names == [] then "." else ":" end)",
+        "  \(.names[] | plain)"
+    end)
+end

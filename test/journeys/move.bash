@@ -1,0 +1,85 @@
+# move: a server moves from node-1 to node-2 (doc/moving.md), while a client places orders at whichever of them answers.
+# shellcheck shell=bash
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
+
+load ../journeys/drawn
+
+book=$BATS_FILE_TMPDIR/book
+move_command="sudo caxton move --kit recovery-kit.age --passphrase-file passphrase --yes"
+
+# ---- the servers
+
+# start_distant_storage: the storage is then 40 ms away. In setup_file.
+start_distant_storage() {
+    export STORAGE=sftp://backups@10.0.0.254:2222/~/caxton
+    start_outside near socat -b 262144 TCP-LISTEN:2223,bind=10.0.0.254,fork,reuseaddr,nodelay TCP:10.0.0.9:22,nodelay
+    start_outside far /usr/bin/python3 "$CX_ROOT/test/bad-link.py" 10.0.0.254 2222 2223 20
+    wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/2222'
+}
+
+# set_up_watched_server: with a receiver of alerts and a heartbeat at $HOOK. The machines share CPUs and a disk with other tests.
+set_up_watched_server() {
+    seen=$BATS_FILE_TMPDIR
+    as_user node-1 "umask 077; echo $HOOK/page >/var/tmp/notify; echo $HOOK/heartbeat >/var/tmp/heartbeat"
+    set_up_unasked --notify-file /var/tmp/notify --heartbeat-file /var/tmp/heartbeat
+    as_user node-1 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
+    as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
+}
+
+# add_bulk FIRST LAST: gives the old server a gigabyte of files for each number.
+add_bulk() {
+    on node-1 bash -ec 'for part in $(seq "$0" "$1"); do
+            install -d -o orders "/srv/orders/photos/$part"
+            head -c 1000M /dev/zero | openssl enc -aes-128-ctr -K "$part$(printf %031d 0)" -iv "$(printf %032d 0)" |
+                runuser -u orders -- split --bytes 500K --suffix-length 3 - "/srv/orders/photos/$part/"
+        done' "$@"
+}
+
+# add_history: gives it a database of 100 MB.
+add_history() {
+    on node-1 runuser -u orders -- psql -Xq -c "CREATE TABLE history AS SELECT n, md5(n::text) AS customer, md5((-n)::text) AS item
+        FROM generate_series(1, 820000) AS n" -c 'ALTER TABLE history ADD PRIMARY KEY (n)'
+}
+
+as_ops() {
+    on node-9 ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=error ops@10.0.0.1 "$1"
+}
+
+# move_through_pipe: the hand-over and the finish, as the guide joins them. Sets output to the result.
+move_through_pipe() {
+    local log=$BATS_FILE_TMPDIR/recovery
+    as_ops 'sudo caxton move --hand-over --yes' </dev/null | tee "$BATS_FILE_TMPDIR/hand-over" | as_admin 'sudo caxton move --finish -' >"$log" ||
+        fail "exit status $?: $(tail -n 3 "$BATS_FILE_TMPDIR/hand-over" "$log")"
+    output=$(tail -n 1 "$log")
+}
+
+# ---- the client
+
+# start_orders [URL…]
+start_orders() {
+    (($#)) || set -- http://10.0.0.{1,2}:8090
+    : >"$book"
+    start_daemon orders nsenter --target "$(<"$MACHINES/network.pid")" --net /usr/bin/python3 "$CX_ROOT/test/journeys/place_orders.py" "$book" "$@"
+    await_order "$1"
+}
+
+has_order_since() { # LINES PATTERN
+    tail -n "+$(($1 + 1))" "$book" | grep -F "$2"
+}
+
+# await_order ADDRESS: waits until that server takes a new one.
+await_order() {
+    wait_until 120 has_order_since "$(wc -l <"$book")" "$1"
+}
+
+# measure_gap: prints the longest time between two orders, in seconds.
+measure_gap() {
+    awk 'NR > 1 && $2 - last > gap {gap = $2 - last} {last = $2} END {printf "%.1f\n", gap}' "$book"
+}
+
+# assert_all_orders NAME: that machine has each acknowledged order, with its file.
+assert_all_orders() {
+    cut -d ' ' -f 1 "$book" | sort >"$BATS_FILE_TMPDIR/acknowledged"
+    run_part "$1" ../orders list | sort >"$BATS_FILE_TMPDIR/stored"
+    assert_equal "lost: $(comm -23 "$BATS_FILE_TMPDIR"/{acknowledged,stored} | xargs)" "lost: "
+}
