@@ -330,3 +330,50 @@ END
         assert_equal "$(received '.[-2:] | map(.path)')" "[\"http://$RECEIVER/$name\",\"/$name\"]"
     done
 }
+
+# page_policy [ACTIONS]: this host's policy, in which node_down has those actions, or is missing.
+page_policy() {
+    mkdir -p "${CX_CONFIG%/*}/policies"
+    cat >"${CX_CONFIG%/*}/policies/alerts.yaml" <<END
+alerts:
+  ${1:+"critical: [{name: node_down, condition: node_unreachable > 60s, action: [$1]}]"}
+  actions:
+    page_oncall: {type: webhook, url: 'http://$RECEIVER/oncall'}
+    tell: {type: webhook, url: 'http://$RECEIVER/tell'}
+    once: {type: webhook, url: 'http://$RECEIVER/once', send_resolved: false}
+    broken: {type: webhook, url: 'http://$(free_loopback):$(free_port)/'}
+END
+}
+
+@test "page: node_down reaches the receivers of that alert, and its all-clear those that want one" {
+    start_receiver
+    page_policy 'tell, once'
+    run -0 --separate-stderr cx-health page --dry-run
+    validate_schema cx-health-page
+    assert_json '[.changed, .actions]' '[false,["tell","once"]]'
+
+    run -0 --separate-stderr cx-health page --headline 'no successor' --message why --runbook 'caxton move --undo'
+    validate_schema cx-health-page
+    assert_json '[.changed, .actions]' '[true,["tell","once"]]'
+    cx-health page --resolved
+    assert_equal "$(received 'map(.path)')" '["/tell","/once","/tell"]'
+    assert_equal "$(pages)" $'firing node_down node-1\nfiring node_down node-1\nresolved node_down node-1'
+    assert_equal "$(received '.[0].body.alerts[0] | [.severity, .headline, .message, .runbook]')" '["critical","no successor","why","caxton move --undo"]'
+    assert_equal "$(received '[.[].body.alerts[0].key] | unique | length')" 1
+    validate_schema cx-health-notices "$(received '.[0].body')"
+}
+
+@test "page: a receiver that fails gives status 1, and the next one is still told" {
+    start_receiver
+    page_policy 'broken, tell'
+    run -1 --separate-stderr cx-health page
+    assert_json .actions '["tell"]'
+    assert_equal "$(pages)" 'firing node_down node-1'
+}
+
+@test "page: without a rule for node_down, it goes to page_oncall" {
+    start_receiver
+    page_policy
+    cx-health page
+    assert_equal "$(received 'map(.path)')" '["/oncall"]'
+}

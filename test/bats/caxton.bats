@@ -37,14 +37,14 @@ assert_fits() {
     assert_equal "$(jq -Rr 'select(rtrimstr("\r") | length > 80)' <<<"$output")" ""
 }
 
-@test "without a word, one screen has the dozen everyday words; the help of each names it, and fits a terminal" {
+@test "without a word, one screen has the thirteen everyday words; the help of each names it, and fits a terminal" {
     local word words
     run -0 caxton
     assert_output "$(caxton --help)"
     assert_fits
     (($(wc -l <<<"$output") <= 24))
     mapfile -t words < <(awk '$1 == "caxton" { print $2 }' <<<"$output")
-    assert_equal "${#words[@]} ${words[*]:0:2}" "12 bootstrap setup"
+    assert_equal "${#words[@]} ${words[*]:0:2}" "13 bootstrap setup"
     for word in "${words[@]}"; do
         run -0 timeout 60 script -qec "caxton $word --help" /dev/null </dev/null
         assert_line --index 0 --partial "caxton $word"

@@ -48,6 +48,7 @@ static void check_rows(const struct row *rows, size_t count)
             .is_packaged = strstr(row->facts, "new-package") != NULL,
             .is_same_in_package = strstr(row->facts, "same") != NULL,
             .is_mounted = strstr(row->facts, "mounted") != NULL,
+            .is_placed = strstr(row->facts, "placed") != NULL,
             .leads_nowhere = strstr(row->facts, "dead") != NULL,
             .is_left_out = strstr(row->facts, "left-out") != NULL,
             .is_installed = strstr(row->facts, "installed") != NULL,
@@ -197,6 +198,22 @@ static void the_caller_has_the_last_word(void **state)
         {"etc/timezone", "ff", "mounted", ASIDE}));
 }
 
+/* Without `placed`, the first four would be taken for the new host's own. */
+static void a_move_replaces_what_it_has_placed(void **state)
+{
+    (void)state;
+    check_rows(ROWS({"etc/nginx/nginx.conf", "ff", "old-package new-package placed", BACK},
+                    {"home/ada/.ssh/authorized_keys", "ff", "placed", BACK},
+                    {"etc/ssl/certs/own.pem", "ff", "placed", BACK},
+                    {"usr/bin/own", "ff", "new-package placed", BACK},
+                    {"etc/ssh/sshd_config.d/10-own.conf", "ff", "placed", TRIED},
+                    {"etc/pam.d/sshd", "ff", "old-package new-package placed", TRIED},
+                    {"etc/fstab", "ff", "placed", ASIDE},
+                    {"etc/cron.d/a", "ff", "aside placed", ASIDE},
+                    {"etc/timezone", "ff", "mounted placed", ASIDE},
+                    {"srv/data/a", "ff", "untouched placed", NONE}));
+}
+
 static void directories_of_every_host_are_shared(void **state)
 {
     (void)state;
@@ -221,6 +238,7 @@ int main(void)
         cmocka_unit_test(packages_are_treated_as_an_upgrade_would),
         cmocka_unit_test(what_the_old_host_had_removed_goes),
         cmocka_unit_test(the_caller_has_the_last_word),
+        cmocka_unit_test(a_move_replaces_what_it_has_placed),
         cmocka_unit_test(directories_of_every_host_are_shared),
     };
 

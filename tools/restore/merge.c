@@ -157,6 +157,8 @@ static bool merge_level(struct level *level, cx_err *err);
 static bool merge_file(struct level *level, const char *name, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = path_of(level, name);
+    CX_AUTO(cx_fd_close) int replaced = -1; /* if an earlier run of a move has placed it */
+    restore_placed *placed = &level->job->recovery.placed;
     struct stat info;
     bool exists = has_entry(level->live, name, &info);
 
@@ -164,7 +166,9 @@ static bool merge_file(struct level *level, const char *name, cx_err *err)
         return true;
     if (!move_journals(level, name, err))
         return false;
-    if (exists && !restore_placed_is_intact(&level->job->recovery.placed, path, &info)) {
+    if (exists && restore_placed_is_intact(placed, path, &info)) {
+        replaced = openat(level->live, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    } else if (exists) {
         if (S_ISDIR(info.st_mode))
             return errno = EISDIR, fail_entry(level, name, err);
         if (!open_old(level))
@@ -172,7 +176,11 @@ static bool merge_file(struct level *level, const char *name, cx_err *err)
         if (linkat(level->live, name, level->old, name, 0) < 0 && !move_to_old(level, name, err))
             return false;
     }
-    return renameat(level->stage, name, level->live, name) == 0 || fail_entry(level, name, err);
+    if (renameat(level->stage, name, level->live, name) < 0)
+        return fail_entry(level, name, err);
+    if (replaced >= 0)
+        restore_placed_note_unlinked(placed, replaced);
+    return true;
 }
 
 /* A user who is not root needs the right to write to his own directory, also to move it. */

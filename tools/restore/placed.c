@@ -1,6 +1,7 @@
 #include "placed.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -43,6 +44,12 @@ static struct item *add_item(restore_placed *placed, const char *path)
     return item;
 }
 
+/* Caller owns. */
+static char *format_stamp(const struct stat *info)
+{
+    return cx_format("%ju %" PRId64, (uintmax_t)info->st_ino, restore_change_time_ns(info));
+}
+
 /* ---- removing */
 
 /* Lists the paths that the backup lacks, sorted. */
@@ -79,8 +86,8 @@ static bool has_digest(int folder, const char *name, const struct record *record
 }
 
 /* People can log in between two runs, so no link of theirs is followed. A tried file that differs is this host's own. */
-static bool remove_path(const restore_placed *placed, const char *path,
-                        const restore_removal *removal, cx_err *err)
+static bool remove_path(restore_placed *placed, const char *path, const restore_removal *removal,
+                        cx_err *err)
 {
     const struct record *record = &find_item(placed, path)->record;
     const char *name = restore_name(path);
@@ -90,17 +97,28 @@ static bool remove_path(const restore_placed *placed, const char *path,
     struct stat info;
     cx_err ignored;
 
-    if (!cx_open_way(&(cx_way){.goal = above}, AT_FDCWD, above, &folder, &ignored) ||
+    /* A way for writing would make the directories that are missing. */
+    if (lstat(live, &info) < 0 ||
+        !cx_open_way(&(cx_way){.goal = above, .is_for_writing = true}, AT_FDCWD, above, &folder,
+                     &ignored) ||
         fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
         return true;
     if (record->is_folder || S_ISDIR(info.st_mode)) {
         (void)unlinkat(folder, name, AT_REMOVEDIR);
         return true;
     }
-    if (restore_placed_is_intact(placed, path, &info) ||
-        (S_ISREG(info.st_mode) && has_digest(folder, name, record)))
-        return unlinkat(folder, name, 0) == 0 || cx_fail_errno(err, "remove %s", live);
-    return record->is_tried || removal->put_aside(removal->arg, path, err);
+
+    const bool is_intact = restore_placed_is_intact(placed, path, &info);
+    CX_AUTO(cx_free) char *held = cx_beneath_path(folder, name);
+    CX_AUTO(cx_fd_close) int fd = openat(folder, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    if (!is_intact && !(S_ISREG(info.st_mode) && has_digest(folder, name, record)))
+        return record->is_tried || removal->put_aside(removal->arg, path, held, err);
+    if (unlinkat(folder, name, 0) < 0)
+        return cx_fail_errno(err, "remove %s", live);
+    if (is_intact)
+        restore_placed_note_unlinked(placed, fd);
+    return true;
 }
 
 /* ---- saving */
@@ -127,6 +145,7 @@ bool restore_placed_read(const char *file, restore_placed *placed, cx_err *err)
 
     placed->file = cx_strdup(file);
     placed->by_path = cx_map_open();
+    placed->unlinked = cx_map_open();
     if (!cx_exists(file))
         return true;
     if (!cx_read_file(file, list_max, &bytes, err))
@@ -155,6 +174,7 @@ void restore_placed_free(restore_placed *placed)
          placed->by_path != NULL && cx_map_next(placed->by_path, &cursor, NULL, &item);)
         cx_free(&item);
     cx_map_close(&placed->by_path);
+    cx_map_close(&placed->unlinked);
     cx_free(&placed->file);
     *placed = (restore_placed){0};
 }
@@ -169,8 +189,14 @@ bool restore_placed_is_intact(const restore_placed *placed, const char *path,
 {
     const struct item *item = find_item(placed, path);
 
-    return item != NULL && item->record.inode == info->st_ino &&
-           item->record.changed_ns == restore_change_time_ns(info);
+    if (item == NULL || item->record.inode != info->st_ino)
+        return false;
+    if (item->record.changed_ns == restore_change_time_ns(info))
+        return true;
+
+    CX_AUTO(cx_free) char *stamp = format_stamp(info);
+
+    return cx_map_get(placed->unlinked, stamp) != NULL;
 }
 
 bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,
@@ -180,6 +206,18 @@ bool restore_placed_has_content(const restore_placed *placed, const cx_content_e
            info->st_size == entry->size &&
            memcmp(find_item(placed, entry->path)->record.sha256, entry->sha256,
                   sizeof entry->sha256) == 0;
+}
+
+void restore_placed_note_unlinked(restore_placed *placed, int fd)
+{
+    struct stat info;
+
+    if (fstat(fd, &info) < 0 || info.st_nlink == 0)
+        return;
+
+    CX_AUTO(cx_free) char *stamp = format_stamp(&info);
+
+    cx_map_put(placed->unlinked, stamp, placed);
 }
 
 void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, bool is_tried)

@@ -14,6 +14,8 @@
 typedef struct restore_placed {
     char *file;
     cx_map *by_path;
+    cx_map *
+        unlinked; /* inode and change time of intact files, after this run has taken one of their names */
     bool has_finished; /* an earlier run has */
 } restore_placed;
 
@@ -31,13 +33,16 @@ bool restore_placed_is_intact(const restore_placed *placed, const char *path,
 bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,
                                 const struct stat *info);
 
+/* Call it when an intact file, open as `fd`, has lost a name. That changes its time, but it is still intact under its other names. */
+void restore_placed_note_unlinked(restore_placed *placed, int fd);
+
 /* Notes an entry that this run puts in place. is_tried: the caller does that later, if at all. */
 void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, bool is_tried);
 
 typedef struct restore_removal {
     bool (*is_spared)(void *arg, const char *path);
-    /* Gets a file that somebody has changed here. */
-    bool (*put_aside)(void *arg, const char *path, cx_err *err);
+    /* Gets a file that somebody has changed here. `held` leads to it from a descriptor of its directory. */
+    bool (*put_aside)(void *arg, const char *path, const char *held, cx_err *err);
     void *arg;
 } restore_removal;
 

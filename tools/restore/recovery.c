@@ -212,8 +212,9 @@ static bool leads_to_known(const struct judge *judge, const char *path)
 
 /* ---- what the merge does not do */
 
-/* What is on another disk than the directory for it has come from a package a moment ago. */
-static bool remove_path(struct judge *judge, const char *path, cx_err *err)
+/* Moves a path, which `from` leads to, into the plan's directory. On another disk it is deleted, or else gets another name. */
+static bool move_away(struct judge *judge, const char *path, const char *from, bool may_delete,
+                      cx_err *err)
 {
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
     CX_AUTO(cx_free)
@@ -228,11 +229,19 @@ static bool remove_path(struct judge *judge, const char *path, cx_err *err)
         return cx_fail(err, CX_EXISTS, "%s is in the way", live);
     if (!cx_make_folders(above, 0700, NULL, err))
         return false;
-    if (rename(live, kept) == 0 || (errno == EXDEV && remove(live) == 0))
+    if (rename(from, kept) == 0 || (errno == EXDEV && may_delete && remove(from) == 0))
         return true;
     cx_free(&kept);
-    kept = cx_format("%s.new-host", live);
-    return rename(live, kept) == 0 || cx_fail_errno(err, "move %s out of the way", live);
+    kept = cx_format("%s.new-host", from);
+    return rename(from, kept) == 0 || cx_fail_errno(err, "move %s out of the way", live);
+}
+
+/* What is on another disk than the directory for it has come from a package a moment ago. */
+static bool remove_path(struct judge *judge, const char *path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+
+    return move_away(judge, path, live, true, err);
 }
 
 static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
@@ -399,9 +408,9 @@ static bool is_spared(void *arg, const char *path)
            (facts.is_packaged && !cx_starts_with(path, "etc/"));
 }
 
-static bool put_aside(void *judge, const char *path, cx_err *err)
+static bool put_aside(void *judge, const char *path, const char *held, cx_err *err)
 {
-    return remove_path(judge, path, err);
+    return move_away(judge, path, held, false, err);
 }
 
 /* ---- public */

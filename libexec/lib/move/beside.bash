@@ -13,7 +13,7 @@ start_beside() {
     while (($(jobs -pr | wc -l) > beside_max)); do nap 0.1; done
     rm -rf "$own"
     for path in "$scratch"/*; do
-        [[ ${path##*/} == @(beside-*|reason|stderr|code|noted|fates.json|restore.json|awaits-disk) ]] || shared+=("$path")
+        [[ ${path##*/} == @(beside-*|reason|stderr|code|noted|fates.json|restore.json|reloaded|awaits-disk) ]] || shared+=("$path")
     done
     mkdir "$own"
     ln -s -t "$own" "${shared[@]}" "$scratch/awaits-disk"
@@ -33,6 +33,7 @@ await_beside() {
         wait "${beside_pids[$name]}" || status=$?
         unset -v 'beside_pids[$name]'
         ((status != 0 && failure == 0)) && failure=$status || rm -f "$own"/{reason,code}
+        rm -f "$own/reloaded"
         find "$own" -mindepth 1 -maxdepth 1 -type f -exec mv -t "$scratch" {} +
     done
     ((failure == 0)) || exit "$failure"

@@ -113,14 +113,28 @@ await_node() {
     outcome=ok detail=""
 }
 
-# load_databases: only those of a service that is nothing but a database server. Any other load starts what takes orders.
+# list_database_servers: prints the services that are nothing else. The load of any other starts what takes orders.
+list_database_servers() {
+    jq -r --arg databases "$database_units" '.services[] | select(.backup.streams | length > 0)
+        | select(.units != [] and all(.units[]; test($databases))).name' "$scratch/services.json"
+}
+
+# fetch_and_load NAME: for start_beside. A load takes longest, so it begins at once if the rest of the host has no file of that database.
+# load_databases tries again after a failure, and reports it.
+fetch_and_load() {
+    local is_failed=false
+    fetch_files_of "$1"
+    is_part_back "$1" files && grep -qFx -- "$1" <(list_database_servers) && ! has_live_database "$1" || return 0
+    [[ $(old_value '[.dumped[] | select(.service == $name)] | length > 0 and all(.keeps_files | not)' --arg name "$1") == true ]] || return 0
+    CX_CONFIG=$scratch/planned/config.yaml restore_part "$1" streams
+}
+
 load_databases() {
     local name filled=()
     ! is_planned || return 0
     restore_described_files
     read_descriptions
-    for name in $(jq -r --arg databases "$database_units" '.services[]
-        | select(.backup.streams | length > 0) | select(.units != [] and all(.units[]; test($databases))).name' "$scratch/services.json"); do
+    for name in $(list_database_servers); do
         recover_described "$name"
         is_part_back "$name" streams || ! is_service_pending "$name" || touch "$scratch/lacks-dump"
     done
@@ -176,18 +190,18 @@ end_silence() {
 # ---- the command
 
 take_data() {
-    local name is_lone=false
+    local name services is_lone=false
     if [[ $lost == cluster ]] && awaits_claim && ! is_dry_run; then is_lone=true; fi
     accept_data_losses
     if $is_lone; then
         start_beside node start_lone_node
         [[ ${option[finish]} != - ]] || start_beside survey survey_again
     fi
-    if ! is_dry_run; then
-        for name in $(list_saved_services); do start_beside "notes-$name" read_service_notes "$name"; done
-    fi
+    services=$(is_dry_run || list_saved_services)
+    for name in $services; do start_beside "notes-$name" read_service_notes "$name"; done
     prepare_host
-    fetch_host
+    for name in $services; do await_beside "notes-$name"; done
+    fetch_host fetch_and_load
     stop_without_data
     if $is_lone; then
         run_step node await_node

@@ -118,14 +118,15 @@ fetch_files_of() {
     if $is_failed; then lack_service "$1"; fi
 }
 
-# fetch_host: the accounts, packages and files. A service's files may be below a mount that comes with the rest's.
+# fetch_host [FUNCTION]: the packages and files. A service's files need its packages, and may be below a mount that comes with the
+# rest's files. Where an earlier run has seen to both, FUNCTION fetches each service beside the rest.
 fetch_host() {
     local name services=()
     mapfile -t services < <(list_saved_services)
     run_step host hold_units
     run_step host install_packages
-    if is_step_done "all packages"; then # an earlier run has made the mounts
-        for name in "${services[@]}"; do start_beside "files-$name" fetch_files_of "$name"; done
+    if is_step_done "all packages" && ! is_dry_run; then
+        for name in "${services[@]}"; do start_beside "files-$name" "${1-fetch_files_of}" "$name"; done
     fi
     for name in put_files_back restore_mounts restore_login set_up_firewall fetch_images; do
         run_step host "$name"

@@ -22,12 +22,17 @@ quote_units() {
     journalctl -q -o cat -n 20 "${@/#/--unit=}" _TRANSPORT=stdout | tail -n 2 | tr '\n' ' '
 }
 
+# reload_units: once after each restore, whose files may be units, or make some. It takes a third of a second.
+reload_units() {
+    [[ $scratch/reloaded -nt $scratch/restore.json ]] || { systemctl daemon-reload && touch "$scratch/reloaded"; }
+}
+
 # switch_units stop|start NAME
 switch_units() {
     local units=()
     mapfile -t units < <(described "$2" '.units[]')
     [[ -d /run/systemd/system ]] && ((${#units[@]})) || return 0
-    [[ $1 != start ]] || systemctl daemon-reload                                     # restored files may be units, or make some
+    [[ $1 != start ]] || reload_units
     [[ $1 != start ]] || systemctl reset-failed -- "${units[@]}" 2>/dev/null || true # only a loaded unit can be reset
     systemctl "$1" -- "${units[@]}" 2>/dev/null && return 0
     echo "systemctl $1 ${units[*]} fails: $(quote_units "${units[@]}")" >"$scratch/reason"

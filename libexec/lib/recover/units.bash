@@ -98,7 +98,7 @@ release_service() {
     local units=()
     mapfile -t units < <(described "$1" '.units[], .backup.streams[]?.unit[]?')
     ((${#units[@]})) && compgen -G "$holds/*.d/caxton-recovery.conf" >/dev/null || return 0
-    systemctl daemon-reload # restored files may make units
+    reload_units
     mapfile -t -O "${#units[@]}" units < <(systemctl show --property Wants,Requires --value -- "${units[@]}" | tr ' ' '\n' | only_restored)
     release_units "${units[@]}"
 }
