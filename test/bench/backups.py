@@ -40,10 +40,20 @@ def measure(environment, *command):
     return Cost(seconds, processor_seconds, peak_bytes / MEGABYTE)
 
 
-def print_row(work, unit, ours, theirs=None, goal=None, met=None, command=""):
-    print(json.dumps({"work": work, "peer": "" if theirs is None else f"restic {find_restic()[0]}{command}",
+def print_row(work, unit, ours, theirs=None, goal=None, met=None, command="", peer=None):
+    print(json.dumps({"work": work, "peer": "" if theirs is None else peer or f"restic {find_restic()[0]}{command}",
                       "unit": unit, "ours": round(ours, 4), "theirs": theirs and round(theirs, 4),
                       "ratio": round(ours / theirs, 3) if theirs else None, "goal": goal, "met": met}), flush=True)
+
+
+def measure_on_machines(name, **variables):
+    """Runs test/bench/NAME.bats, and returns the lines of JSON that it has written to $FIGURES."""
+    with tempfile.NamedTemporaryFile("r") as file:
+        subprocess.run(["bats", ROOT / f"test/bench/{name}.bats"], stdout=sys.stderr, check=True, env={**os.environ, "FIGURES": file.name, **variables})
+        rows = [json.loads(line) for line in file]
+    if not rows:
+        sys.exit(f"{name}: this host can't boot machines")
+    return rows
 
 
 def run_parts(usage, parts):

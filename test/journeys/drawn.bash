@@ -98,11 +98,27 @@ set_up_unasked() {
     ((status <= 1)) || fail "setup: exit status $status: $(tail -n 20 "$seen/setup.log")"
 }
 
+# hand_server_over: the first two commands of a move. recover_command then is the third.
+hand_server_over() {
+    local code
+    recover_command="sudo caxton move --kit recovery-kit.age --passphrase-file passphrase"
+    as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
+    take_new_host
+    follow_advice
+    take_inventory node-2 fresh
+    as_admin "$recover_command --yes" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
+    note_tree
+    code=$(as_user node-1 'sudo caxton move --hand-over --yes --force' 2>"$seen/hand-over.log" </dev/null | tee "$seen/hand-over.jsonl" | jq -ers 'last.code') ||
+        fail "$(tail -n 5 "$seen"/hand-over.{jsonl,log})"
+    power_off node-1
+    recover_command="sudo caxton move --finish $code"
+}
+
 # recover_and_judge TITLE: on the bare image, a recovery that ends with 0 must also have brought back every file, unless it has
 # named a part that differs.
 recover_and_judge() {
     local status=0 further
-    take_inventory node-2 fresh
+    [[ -e $seen/fresh/inventory ]] || take_inventory node-2 fresh
     as_admin "$recover_command --yes" >"$BATS_FILE_TMPDIR/recovery" 2>"$seen/recovery.log" </dev/null || status=$?
     cp "$BATS_FILE_TMPDIR/recovery" "$seen/recovery.jsonl"
     echo "$status" >"$seen/status"

@@ -17,22 +17,22 @@ start_distant_storage() {
     wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/2222'
 }
 
-# set_up_watched_server: with a receiver of alerts and a heartbeat at $HOOK. The machines share CPUs and a disk with other tests.
+# set_up_watched_server [OPTION…]: with a receiver of alerts and a heartbeat at $HOOK. The machines share CPUs and a disk with other tests.
 set_up_watched_server() {
     seen=$BATS_FILE_TMPDIR
     as_user node-1 "umask 077; echo $HOOK/page >/var/tmp/notify; echo $HOOK/heartbeat >/var/tmp/heartbeat"
-    set_up_unasked --notify-file /var/tmp/notify --heartbeat-file /var/tmp/heartbeat
+    set_up_unasked --notify-file /var/tmp/notify --heartbeat-file /var/tmp/heartbeat "$@"
     as_user node-1 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
 }
 
-# add_bulk FIRST LAST: gives the old server a gigabyte of files for each number.
+# add_bulk NAME FIRST LAST: gives that server a gigabyte of files for each number.
 add_bulk() {
-    on node-1 bash -ec 'for part in $(seq "$0" "$1"); do
+    on "$1" bash -ec 'for part in $(seq "$0" "$1"); do
             install -d -o orders "/srv/orders/photos/$part"
             head -c 1000M /dev/zero | openssl enc -aes-128-ctr -K "$part$(printf %031d 0)" -iv "$(printf %032d 0)" |
                 runuser -u orders -- split --bytes 500K --suffix-length 3 - "/srv/orders/photos/$part/"
-        done' "$@"
+        done' "${@:2}"
 }
 
 # add_history: gives it a database of 100 MB.
@@ -53,14 +53,63 @@ move_through_pipe() {
     output=$(tail -n 1 "$log")
 }
 
+# kill_at STEP NAME COMMAND: runs it as root there, and kills all its processes when that step begins. False if it ends before.
+kill_at() {
+    local line status=1
+    while IFS= read -r line; do
+        [[ $line == *"\"step\":\"$1\",\"status\":\"started\""* ]] || continue
+        on "$2" systemctl kill --signal KILL 'victim-*.scope' 'move-*.scope' || true # they vanish meanwhile
+        status=0
+    done < <(on "$2" bash -c 'cd /home/admin 2>/dev/null && export SUDO_USER=admin; exec systemd-run --quiet --scope --collect --unit "victim-$$" $0' "${3#sudo }" </dev/null)
+    return "$status"
+}
+
+# break_storage_at STEP: passes the records of stdin on, and switches the storage off when that step begins.
+break_storage_at() {
+    local line
+    while IFS= read -r line; do
+        echo "$line"
+        if [[ $line == *"\"step\":\"$1\",\"status\":\"started\""* ]]; then on node-9 chmod 0 /home/backups/caxton; fi
+    done
+}
+
+mend_storage() {
+    on node-9 chmod 700 /home/backups/caxton
+}
+
+# ---- what is seen from outside
+
+# assert_quiet_move: nobody was paged, and cron has run each minute on one server at most.
+assert_quiet_move() {
+    assert_equal "$(jq -c 'select(.path == "/page").body.title' "$HOOKED/received")" ""
+    assert_equal "$(jq -r '.path | select(startswith("/cron/"))' "$HOOKED/received" | sort -u | cut -d / -f 3 | uniq -d)" ""
+}
+
+has_tick_of() { # ADDRESS
+    grep -E "/cron/[0-9:]+/$1\"" "$HOOKED/received"
+}
+
+# assert_stopped NAME: nothing of the team or of cx runs there, but ssh does.
+assert_stopped() {
+    assert_equal "$(on "$1" ps -eo comm= | grep -E '^(socat|postgres|cron|nginx|redis|docker|cx-(node|health|gossip|ca))' | sort -u | xargs)" ""
+    on "$1" systemctl is-active --quiet ssh
+}
+
 # ---- the client
 
-# start_orders [URL…]
+# start_client [ADDRESS…]: it adds to $book, and ends with the test.
+start_client() {
+    (($#)) || set -- 10.0.0.{1,2}
+    set -- "${@/#/http://}"
+    touch "$book"
+    start_daemon orders nsenter --target "$(<"$MACHINES/network.pid")" --net /usr/bin/python3 "$CX_ROOT/test/journeys/place_orders.py" "$book" \
+        "${@/%/:8090${ORDER_PATH-}}"
+}
+
+# start_orders: also waits until the old server has taken one.
 start_orders() {
-    (($#)) || set -- http://10.0.0.{1,2}:8090
-    : >"$book"
-    start_daemon orders nsenter --target "$(<"$MACHINES/network.pid")" --net /usr/bin/python3 "$CX_ROOT/test/journeys/place_orders.py" "$book" "$@"
-    await_order "$1"
+    start_client
+    await_order 10.0.0.1
 }
 
 has_order_since() { # LINES PATTERN
@@ -77,9 +126,10 @@ measure_gap() {
     awk 'NR > 1 && $2 - last > gap {gap = $2 - last} {last = $2} END {printf "%.1f\n", gap}' "$book"
 }
 
-# assert_all_orders NAME: that machine has each acknowledged order, with its file.
+# assert_all_orders NAME [COMMAND…]: that machine has each acknowledged order, with its file. COMMAND lists those of another application.
 assert_all_orders() {
+    [[ -s $book ]]
     cut -d ' ' -f 1 "$book" | sort >"$BATS_FILE_TMPDIR/acknowledged"
-    run_part "$1" ../orders list | sort >"$BATS_FILE_TMPDIR/stored"
-    assert_equal "lost: $(comm -23 "$BATS_FILE_TMPDIR"/{acknowledged,stored} | xargs)" "lost: "
+    if (($# > 1)); then "${@:2}"; else run_part "$1" ../orders list; fi | sort >"$BATS_FILE_TMPDIR/stored"
+    assert_equal "lost: $(comm -23 "$BATS_FILE_TMPDIR"/{acknowledged,stored} | head | xargs)" "lost: "
 }

@@ -4,6 +4,7 @@
 #
 #   $CX_SEED               chooses the parts and the image (default 1)
 #   $CX_PARTS, $CX_IMAGE   take the place of the seed's
+#   $CX_MOVE               true: the server is not lost, but moves
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
 
 load drawn
@@ -68,9 +69,13 @@ tempt_recovery() {
     reboot_machine node-1 # what does not outlast a reboot there is no fault of the recovery
     set_up_unasked
     observe_old_server
-    lose_server 2>"$seen/backup.log" || true # the recovery must also say what a failed backup lacks
-    take_new_host
-    follow_advice
+    if [[ ${CX_MOVE-} == true ]]; then
+        hand_server_over
+    else
+        lose_server 2>"$seen/backup.log" || true # the recovery must also say what a failed backup lacks
+        take_new_host
+        follow_advice
+    fi
     recover_and_judge "$title"
     [[ $(<"$seen/status") == 0 ]] || return 0
     line=$(jq -er '.notes[] | capture("remove the user rescue: (?<line>.*)").line' "$seen/result.json")

@@ -142,11 +142,16 @@ set_up_server() {
     refute_output --partial "only what the service files list"
 }
 
+# note_tree: of the old server, for compare_trees.
+note_tree() {
+    { on node-1 dpkg --verify || true; } | sed -E 's,^[^/]*,,; s,^/(s?bin|lib)/,/usr&,' >"$BATS_FILE_TMPDIR/changed"
+    "$CX_ROOT/test/journeys/trees.py" list "$MACHINES/node-1" >"$BATS_FILE_TMPDIR/tree"
+}
+
 # lose_server: right after a backup. Its disk stays, for compare_trees.
 lose_server() {
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
-    { on node-1 dpkg --verify || true; } | sed -E 's,^[^/]*,,; s,^/(s?bin|lib)/,/usr&,' >"$BATS_FILE_TMPDIR/changed"
-    "$CX_ROOT/test/journeys/trees.py" list "$MACHINES/node-1" >"$BATS_FILE_TMPDIR/tree"
+    note_tree
     as_user node-1 'sudo caxton backup create --all-names --wait 10m' >&2
     power_off node-1
 }

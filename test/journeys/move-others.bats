@@ -1,0 +1,136 @@
+#!/usr/bin/env bats
+# Moves of other servers: to a newer Debian, with a Compose project, and of hosts of a cluster. No order is lost.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
+# bats file_tags=night
+
+load move
+load compose
+
+setup_file() {
+    begin_servers
+    start_hook
+}
+
+setup() {
+    seen=$BATS_FILE_TMPDIR
+    CX_SEEN=$seen begin_story
+    rm -f "$book"
+    : >"$HOOKED/received"
+}
+
+# move_with_orders [OPTION…]
+move_with_orders() {
+    start_orders
+    as_admin "$move_command $*" </dev/null >"$BATS_FILE_TMPDIR/preparation" || fail "$(tail -n 2 "$BATS_FILE_TMPDIR/preparation")"
+    on node-1 rm -r /srv/orders/drafts/of-may
+    move_through_pipe
+    await_order 10.0.0.2
+    on node-2 test -e /srv/orders/drafts/kept -a ! -e /srv/orders/drafts/of-may
+    assert_stopped node-1
+}
+
+@test "move: the shop goes from Debian 12 to 13" {
+    PARTS="shop ../orders"
+    build_parts bookworm
+    run_part node-9 shop visit 10.0.0.1 | sed 's/^700$/755/' >"$BATS_FILE_TMPDIR/visit" # an upgrade gives a program the mode of its package
+    set_up_watched_server
+    take_new_host trixie
+
+    move_with_orders
+
+    assert_all_orders node-2
+    assert_json '.names == ["blog.example.org", "shop.example.org"]' true
+    PARTS=shop assert_same_visit
+    wait_until 90 has_tick_of 10.0.0.2
+    assert_quiet_move
+}
+
+list_orders_of_project() {
+    on node-2 docker exec --env PGPASSWORD=word orders-db-1 psql -XAt -U orders -c 'TABLE orders' | grep -Fx -f <(on node-2 ls /var/lib/docker/volumes/orders_files/_data)
+}
+
+@test "move: a Compose project takes its database and its volume along" {
+    PARTS=""
+    build_parts
+    on node-1 bash -ec 'install -D -m 644 /dev/stdin /etc/docker/daemon.json <<<"{\"storage-driver\": \"vfs\"}"
+        DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends docker.io docker-cli docker-compose busybox-static postgresql-17' >&2
+    import_postgresql node-1
+    import_image node-1 shop/front '/usr/lib/postgresql/*/bin/psql' <<<$'#!/bin/sh\ntrap "exit 0" TERM\n"$@" &\nwait $!'
+    on node-1 bash -ec 'pg_dropcluster --stop 17 main; DEBIAN_FRONTEND=noninteractive apt-get autopurge -qy postgresql-17
+        mkdir -p /srv/orders/{init,cgi-bin,drafts/of-may} && cd /srv/orders && touch drafts/{kept,of-may/old} && cat >compose.yaml
+        echo word >password
+        printf "%s\n" "CREATE TABLE orders (number bigint);" "\! echo host all all all scram-sha-256 >>\$PGDATA/pg_hba.conf" >init/tables.sql
+        printf "%s\n" "#!/bin/sh -e" "echo order >/files\$PATH_INFO" "psql -Xq -h db -U orders -c \"INSERT INTO orders VALUES (\${PATH_INFO#/})\"" \
+            "printf \"\\r\\ntaken\"" | install /dev/stdin cgi-bin/order
+        docker compose up --detach' >&2 <<'END'
+services:
+  web:
+    image: shop/front
+    command: [httpd, -f, -p, "8090", -h, /www]
+    environment: {PGPASSWORD: word}
+    restart: unless-stopped
+    ports: ["8090:8090"]
+    volumes: [./cgi-bin:/www/cgi-bin, files:/files]
+  db:
+    image: shop/store
+    restart: unless-stopped
+    environment: {POSTGRES_USER: orders, POSTGRES_PASSWORD_FILE: /run/secrets/password}
+    secrets: [password]
+    volumes: [rows:/var/lib/postgresql/data, ./init:/docker-entrypoint-initdb.d]
+secrets:
+  password: {file: ./password}
+volumes:
+  rows:
+  files:
+END
+    wait_until 120 on node-1 docker exec orders-db-1 grep -x postgres /proc/1/comm
+    on node-1 docker exec orders-db-1 sh -c 'echo "listen_addresses = '\''*'\''" >>/var/lib/postgresql/data/postgresql.auto.conf'
+    on node-1 docker restart orders-db-1
+    on node-1 docker exec orders-web-1 sh -c 'echo scratch >/note'
+    set_up_watched_server
+    take_new_host
+
+    ORDER_PATH=/cgi-bin/order move_with_orders
+
+    assert_json 'any(.stays_behind[]; .what | test("orders-web-1"))' true
+    output="$(tail -n 1 "$BATS_FILE_TMPDIR/preparation")" assert_json 'all(.notes[]; test("not tried") | not)' true
+    assert_all_orders node-2 list_orders_of_project
+    assert_quiet_move
+}
+
+are_all_alive() {
+    on node-2 caxton cluster members --json | jq -e '[.members[] | select(.status == "alive").addr | split(":")[0]] | sort == $ARGS.positional' --args "$@"
+}
+
+@test "move: the CA's host of three moves, and then another one" {
+    local name line
+    PARTS=../orders
+    build_parts
+    install_cx node-1
+    line=$(as_user node-1 'sudo caxton bootstrap' | jq -r 'select(.step == "invite").detail.command')
+    for name in node-3 node-4; do
+        new_bare_machine "$name" ops
+        install_cx "$name"
+        as_user "$name" "$line" >&2
+    done
+    set_up_watched_server
+    take_new_host
+
+    move_with_orders --node-id node-1
+
+    assert_all_orders node-2
+    wait_until 60 are_all_alive 10.0.0.{2,3,4}
+    run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
+
+    new_bare_machine node-5 ops
+    install_cx node-5
+    as_user node-5 'umask 077; cat >recovery-kit.age; echo "correct horse" >passphrase' <"$BATS_FILE_TMPDIR/kit"
+    as_user node-5 "$move_command --node-id node-3" >&2
+    as_user node-3 'echo late >note; sudo caxton move --hand-over --yes' </dev/null | as_user node-5 'sudo caxton move --finish -' >&2
+
+    assert_equal "$(as_user node-5 'cat note')" late
+    wait_until 60 are_all_alive 10.0.0.{2,4,5}
+    run -73 as_user node-3 'sudo caxton move --undo --yes' </dev/null
+    as_admin 'sudo caxton on-node --all -- caxton backup now' </dev/null >&2
+    assert_quiet_move
+}

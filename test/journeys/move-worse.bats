@@ -1,0 +1,110 @@
+#!/usr/bin/env bats
+# Each command of a move is killed at each step, and meets a storage that fails. In the end one server serves, with all orders.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
+# bats file_tags=night
+
+load move
+export PARTS=../orders
+
+setup_file() {
+    begin_servers
+    start_hook
+    build_parts
+    set_up_watched_server
+    take_new_host
+}
+
+setup() {
+    start_client
+}
+
+hand_over() {
+    as_ops 'sudo caxton move --hand-over --yes' </dev/null | jq -ers 'last.code' >"$BATS_FILE_TMPDIR/code"
+}
+
+@test "move: the first command goes on after each kill, and after a failure of the storage" {
+    local step
+    as_admin "$move_command" </dev/null | break_storage_at make_accounts || true
+    run ! on node-2 test -e /srv/orders
+    mend_storage
+    for step in save_preparation keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts restore_login \
+        set_up_firewall fetch_images fetch_service_files try_dumps; do
+        kill_at "$step" node-2 "$move_command"
+    done
+
+    as_admin "$move_command" </dev/null
+
+    assert_stopped node-2
+    await_order 10.0.0.1
+}
+
+@test "move: a hand-over whose dump or last backup fails starts everything again" {
+    local step
+    for step in stop_writers stop_databases; do
+        as_ops 'sudo caxton move --hand-over --yes' </dev/null | break_storage_at "$step" >"$BATS_TEST_TMPDIR/records"
+        output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
+        await_order 10.0.0.1
+        on node-1 systemctl is-active --quiet cx-node cron
+        mend_storage
+    done
+    assert_all_orders node-1
+}
+
+@test "move: a hand-over goes on after each kill, and an --undo after each kill and a failure of the storage" {
+    local step
+    for step in note_hand_over stop_timers stop_writers save_databases stop_databases save_files seal_hand_over; do
+        kill_at "$step" node-1 "caxton move --hand-over --yes"
+    done
+    hand_over
+    assert_stopped node-1
+    as_ops 'sudo caxton move --undo --yes' </dev/null | break_storage_at void_code || true
+    run -69 as_ops 'sudo caxton move --undo --yes' </dev/null
+    assert_stopped node-1
+    mend_storage
+    for step in void_code start_again; do
+        kill_at "$step" node-1 "caxton move --undo --yes"
+    done
+
+    as_ops 'sudo caxton move --undo --yes' </dev/null
+
+    await_order 10.0.0.1
+    assert_all_orders node-1
+    run -65 as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null
+}
+
+@test "move: a --finish that fails before its claim has served nobody, and can be taken back" {
+    hand_over
+    as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null | break_storage_at load_databases >"$BATS_TEST_TMPDIR/records"
+    output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
+    mend_storage
+
+    as_ops 'sudo caxton move --undo --yes' </dev/null
+
+    await_order 10.0.0.1
+    run -65 as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null
+    run ! grep -F 10.0.0.2 "$book"
+    assert_all_orders node-1
+}
+
+@test "move: with a new code, --finish goes on after each kill, and the new server has all orders" {
+    local step finish
+    await_order 10.0.0.1
+    hand_over
+    finish="sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")"
+    for step in pin_backups write_config keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts \
+        restore_login set_up_firewall fetch_images fetch_service_files await_node load_databases claim_name restore_all_services \
+        start_host_units restore_ca revoke_lost_node revoke_lost_owners certify_node make_owner join_group trust_ca restore_files \
+        restore_data serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings notify_hosts \
+        renew_majority take_settings replace_storage_key compare_with_lost_host release_work make_backup_keys set_up_timers \
+        verify_cluster_health start_backups end_silence; do
+        kill_at "$step" node-2 "$finish"
+    done
+
+    as_admin "$finish" </dev/null
+
+    await_order 10.0.0.2
+    assert_all_orders node-2
+    assert_stopped node-1
+    run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
+    assert_equal "$(jq -r '.path | select(startswith("/cron/"))' "$HOOKED/received" | sort -u | cut -d / -f 3 | uniq -d)" ""
+}

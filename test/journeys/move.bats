@@ -1,0 +1,115 @@
+#!/usr/bin/env bats
+# doc/moving.md: a server that takes orders moves, and loses none. The first hand-over is taken back.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
+# bats file_tags=long
+
+load move
+export PARTS=../orders
+
+setup_file() {
+    begin_servers
+    start_hook
+    build_parts
+    on node-1 bash -ec 'useradd --create-home --groups adm leaver; useradd --groups adm demoted
+        install -d -m 700 /root/.ssh; ssh-keygen -q -t ed25519 -N "" -C revoked -f /tmp/key; cp /tmp/key.pub /root/.ssh/authorized_keys
+        echo "leaver ALL=(ALL) ALL" >/etc/sudoers.d/leaver
+        echo "listen_addresses = '\''*'\''" >>/etc/postgresql/17/main/postgresql.conf; systemctl restart postgresql
+        install -d /srv/downloads; head -c 3M /dev/zero >/srv/downloads/film'
+    set_up_watched_server --leave-out /srv/downloads
+    take_new_host
+    on node-2 install -D -m 600 /root/visitor.pub /root/.ssh/authorized_keys
+}
+
+list_storage() {
+    on node-9 find /home/backups/caxton -type f -printf '%P %s %T@\n' | sort
+}
+
+type_at_new_server() { # HEADING [SED]
+    as_admin "$(block doc/moving.md "$1" | sed -e "$passphrase_from_file" -e "${2-}")" </dev/null
+}
+
+@test "move: the first command starts nothing, also after a reboot, and changes nothing in the storage" {
+    local before
+    run -73 as_admin "$recover_command --yes" </dev/null
+    assert_output --partial "caxton move"
+    before=$(list_storage)
+
+    run -0 --separate-stderr type_at_new_server "Prepare the new server" 's/$/ --yes/'
+
+    validate_schema move "${lines[-1]}"
+    output="${lines[-1]}" assert_json '.missing == [] and .next == ["sudo caxton move --hand-over"]' true
+    assert_equal "$(list_storage)" "$before"
+    on node-2 test -e /srv/orders/drafts/of-may/old
+    reboot_machine node-2
+    assert_stopped node-2
+}
+
+@test "move: a hand-over names what stays behind, ends a login's server only if told to, and stays off after a reboot" {
+    local before
+    start_orders
+    as_ops 'nohup socat TCP-LISTEN:7000,fork EXEC:true &>/dev/null &' </dev/null
+    wait_until 10 on node-1 bash -c ': </dev/tcp/127.0.0.1/7000'
+    run -75 as_ops 'sudo caxton move --hand-over --yes' </dev/null
+    assert_output --partial "port 7000/tcp"
+    await_order 10.0.0.1
+
+    enter node-1 "$(block doc/moving.md "Hand over") --page-after 1s"
+    reply "hand over to the new server? [y/N]" y
+    await_end
+
+    assert_output --partial "/srv/downloads (left out), 3150 kB"
+    grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output" >"$BATS_FILE_TMPDIR/code"
+    before=$(list_storage)
+    reboot_machine node-1
+    assert_stopped node-1
+    run ! as_ops 'sudo caxton backup now' </dev/null
+    run ! as_ops 'sudo caxton backup prune' </dev/null
+    wait_until 100 grep -F "$(<"$BATS_FILE_TMPDIR/code")" "$HOOKED/received"
+    assert_equal "$(list_storage)" "$before"
+}
+
+@test "move: after --undo the old server serves again, and its code is refused" {
+    start_client
+
+    as_ops "$(block doc/moving.md "Go back")" </dev/null
+
+    await_order 10.0.0.1
+    assert_all_orders node-1
+    assert_equal "$(jq -r 'select(.path == "/page").body.status' "$HOOKED/received" | xargs)" "firing resolved"
+    run -65 type_at_new_server Finish "s/CODE/$(<"$BATS_FILE_TMPDIR/code")/"
+    assert_stopped node-2
+}
+
+@test "move: through the pipe, the new server gets every order, and nothing that was removed meanwhile" {
+    : >"$HOOKED/received"
+    on node-1 bash -ec 'rm -r /srv/orders/drafts/of-may /etc/sudoers.d/leaver; userdel --remove leaver; gpasswd --delete demoted adm; : >/root/.ssh/authorized_keys'
+    on node-2 touch /srv/orders/drafts/made-here
+    start_orders
+    start_daemon reach nsenter --target "$(<"$MACHINES/network.pid")" --net bash -c \
+        'while sleep 0.1; do timeout 0.3 bash -c ": </dev/tcp/10.0.0.1/5432" && echo "$EPOCHREALTIME"; done'
+
+    move_through_pipe
+
+    validate_schema move "$output"
+    assert_json '.missing == [] and .addresses == ["10.0.0.2"] and any(.stays_behind[]; .what | test("/srv/downloads"))' true
+    await_order 10.0.0.2
+    assert_all_orders node-2
+    assert_equal "$(on node-2 ls /srv/orders/drafts | xargs)" "kept made-here"
+    run ! on node-2 id leaver
+    assert_equal "$(on node-2 bash -c 'id -nG demoted; ls /etc/sudoers.d/leaver; grep revoked /root/.ssh/authorized_keys' 2>/dev/null)" demoted
+    # Another host could reach the database, but not during its dump.
+    jq -se --arg last "$(grep -E '^[0-9.]+$' "$BATS_TEST_TMPDIR/reach.log" | tail -n 1)" \
+        'first(.[] | select(.step == "save_databases")).time | (.[:19] + "Z" | fromdate) + (.[19:23] | "0" + . | tonumber) > ($last | tonumber)' "$BATS_FILE_TMPDIR/hand-over"
+    wait_until 90 has_tick_of 10.0.0.2
+    assert_quiet_move
+    assert_stopped node-1
+}
+
+@test "move: a finished one can't be undone, and the new server is healthy and can be recovered" {
+    run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
+    assert_stopped node-1
+    wait_until 90 on node-1 test ! -e /etc/systemd/system/cx-hand-over.timer
+    as_admin 'sudo caxton backup now && sudo caxton backup drill' </dev/null >&2
+    wait_until 120 as_admin 'sudo caxton status' </dev/null
+    assert_quiet_move
+}
