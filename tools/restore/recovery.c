@@ -298,6 +298,17 @@ static bool is_in_the_way(const restore_facts *facts)
     return facts->here != RESTORE_KIND_NONE && (stat(live, &info) < 0 || !S_ISDIR(info.st_mode));
 }
 
+/* Keys that somebody has added on this host must stay, so a changed list of keys counts as the host's own. */
+static bool counts_as_placed(const restore_placed *placed, const char *path)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+    struct stat info;
+
+    if (cx_ends_with(path, "/.ssh/authorized_keys") && lstat(live, &info) == 0)
+        return restore_placed_is_intact(placed, path, &info);
+    return restore_placed_has(placed, path);
+}
+
 /* Sets *is_taken. */
 static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool *is_taken,
                         cx_err *err)
@@ -313,7 +324,7 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
     facts.leads_nowhere =
         entry->kind == CX_TAR_LINK && entry->listed != NULL && leads_nowhere(judge, entry);
     facts.is_placed =
-        facts.saved != RESTORE_KIND_FOLDER && restore_placed_has(judge->placed, entry->path);
+        facts.saved != RESTORE_KIND_FOLDER && counts_as_placed(judge->placed, entry->path);
     fate = restore_decide_fate(&facts);
     count_entry(judge, entry, fate);
     /* A directory or a setting of the login that this host had by itself is never removed. */

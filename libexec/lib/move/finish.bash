@@ -12,15 +12,16 @@ code=""
 
 # read_code: a pipe has it only when the hand-over has ended.
 read_code() {
-    if [[ ${option[finish]} == - && -t 0 ]]; then
+    local text=${option[finish]}
+    if [[ $text == - && -t 0 ]]; then
         ask "Code of the hand-over: "
-        option[finish]=$reply
+        text=$reply
     fi
-    if [[ ${option[finish]} == - ]]; then
+    if [[ $text == - ]]; then
         code=$(find_code) || give_up invalid "the hand-over has printed no code, so nothing was changed here" \
             "its own messages say why. On the old server, sudo caxton move --hand-over goes on, or prints the code again"
     else
-        code=$(find_code <<<"${option[finish]}") || give_up usage "--finish: ${option[finish]@Q} is no code of a hand-over" "a code looks like 5f3a-09c1-d27e"
+        code=$(find_code <<<"$text") || give_up usage "--finish: ${text@Q} is no code of a hand-over" "a code looks like 5f3a-09c1-d27e"
     fi
 }
 
@@ -44,6 +45,11 @@ is_code_valid() { # CODE
 
 describe_void_code() {
     echo "the code $code does not name the newest backups of ${option[node_id]}, of which the last is $(jq -r 'map(.id) | max' "$scratch/newest.json")"
+}
+
+# insists_on_claim: an --undo that has crossed the claim has yielded to it, and has printed the command with --force.
+insists_on_claim() {
+    ${option[force]} && awaits_claim && recovering=$CX_CONFIG.recovering is_step_done claim
 }
 
 void_code_hint="if it is typed right, the old server has taken the move back, and serves. There, sudo caxton move --hand-over prints a new code"
@@ -78,7 +84,7 @@ look_for_finish() {
     [[ -n $code ]] || read_code
     recover_line="sudo caxton move --finish $code"
     begun_with=$(cat "$CX_CONFIG".recover{ing,ed} 2>/dev/null | jq -rn 'first(inputs) | .code // "none"') || true
-    if [[ -n $begun_with ]] && ! awaits_claim; then
+    if [[ -n $begun_with ]] && { ! awaits_claim || insists_on_claim; }; then
         [[ $begun_with == "$code" ]] || give_up exists "this host has become ${option[node_id]} without the code $code" "run this on the new server"
         return
     fi
@@ -148,20 +154,27 @@ has_all_files() {
 
 # stop_without_data: ends the script before the point of no return, if something keeps the services from starting.
 stop_without_data() {
+    local can_undo=true
     if is_dry_run || ! awaits_claim; then return 0; fi
-    if has_all_files && [[ ! -e $scratch/lacks-dump && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    if ${option[force]}; then rm -f "$scratch/lacking-images"; fi
+    if has_all_files && [[ ! -e $scratch/lacks-dump && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    if [[ $lost != cluster ]] && is_step_done revocation; then can_undo=false; fi
     await_beside
     end_run 'done'
-    jq -n --arg node "${option[node_id]}" --slurpfile missing "$scratch/missing" --arg line "$recover_line" \
-        '{stage: "unfinished", node_id: $node, missing: ($missing | unique), next: [$line]}' | print_move_result || true
+    jq -n --arg node "${option[node_id]}" --slurpfile missing "$scratch/missing" --arg line "$recover_line" --argjson can_undo "$can_undo" \
+        '{stage: "unfinished", node_id: $node, $can_undo, missing: ($missing | unique), next: [$line]}' | print_move_result || true
     exit 1
 }
 
 # check_code: a person may have lost patience, and taken the move back.
 check_code() {
-    if is_planned || ! awaits_claim; then return 0; fi
+    if is_planned || ! awaits_claim || insists_on_claim; then return 0; fi
     list_newest
     is_code_valid "$code" || give_up_step invalid "$(describe_void_code)" "$void_code_hint"
+}
+
+warn_of_claim() {
+    is_dry_run || ! awaits_claim || say "from here on the move can't be taken back. If this is interrupted, run it again: $recover_line"
 }
 
 # claim_name: an --undo makes its backup and then looks for the claim; this claims and then looks for a backup. So one sees the other.
@@ -169,10 +182,11 @@ claim_name() {
     local repos
     if is_planned || ! awaits_claim; then return 0; fi
     check_code
-    say "from here on the move can't be taken back. If this is interrupted, run it again: $recover_line"
+    [[ $lost != cluster ]] || warn_of_claim
     mapfile -t repos < <(list_chosen_repos | sed 's/^/--repo=/')
     tool cx-backup records "${repos[@]}" --json >"$scratch/records.json" ||
-        fail_step "$(jq -er 'first(.destinations[].reason | strings)' "$scratch/records.json" || cat "$scratch/reason")"
+        fail_step "$(jq -r 'first(.destinations[].reason | strings)' "$scratch/records.json" | grep . || cat "$scratch/reason")"
+    note_step_done claim
     check_code
     note_claim
 }
@@ -208,6 +222,7 @@ take_data() {
     else
         await_beside
         run_step node check_code
+        [[ $lost == cluster ]] || warn_of_claim # the other hosts store the revocation at once
         restore_node
     fi
     run_step finish load_databases

@@ -75,7 +75,7 @@ confirm_hand_over() {
     list_strays >"$scratch/strays"
     strays=$(awk '{print $2 " (process " $1 ", port " $3 ")"}' "$scratch/strays" | name_some)
     if ! ${option[quiet]}; then
-        jq '{stage: "asking", stays_behind: .}' "$scratch/behind.json" | jq -r -f "$lib/move/page.jq" | fit >&2
+        plan_stops | jq --slurpfile behind "$scratch/behind.json" '. + {stage: "asking", stays_behind: $behind[0]}' | jq -r -f "$lib/move/page.jq" | fit >&2
     fi
     if [[ -n $strays ]]; then
         reason="these listen on a port, and no unit would start them, here or on the new server: $strays"
@@ -159,8 +159,8 @@ save_last() {
     [[ -z $1 ]] || words=(--service "$1")
     CX_IN_TURN=1 tool cx-backup create "${words[@]}" --type incremental --wait 10m --quiet --json >"$result" 2>/dev/null || status=$?
     if ((status == 66)) && jq -e '.failure == null' "$(own_value data_dir)-services/$1.backup.json" &>/dev/null; then return 0; fi
-    ((status == 0)) || fail_step "the last backup of ${1:-the node} has failed: $(jq -er 'first((.destinations[].error.message | strings),
-        (.missing[] | "\(.path): \(.reason)"))' "$result" || cat "$scratch/reason")"
+    ((status == 0)) || fail_step "the last backup of ${1:-the node} has failed: $(jq -r 'first((.destinations[].error.message | strings),
+        (.missing[] | "\(.path): \(.reason)"))' "$result" | grep . || cat "$scratch/reason")"
 }
 
 # save_services CONDITION: those whose `backup` meets it.

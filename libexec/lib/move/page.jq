@@ -5,12 +5,16 @@ def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB"
 def behind($title): .stays_behind // [] | select(length > 0) | $title, (.[] | "  \(.what | plain)\(if .bytes then ", \(.bytes | size)" else "" end)");
 def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)");
 
-if .stage == "asking" then behind("No backup has these, so they stay behind:")
+if .stage == "asking" then
+    behind("No backup has these, so they stay behind:"),
+    "These will stop. If your login needs one of them, add --keep UNIT:",
+    "  \([(.units[] | select(.was_active and (.when | IN("first", "last", "engines"))).name | rtrimstr(".service")), .containers[].name] | unique | join(", ") | plain)"
 else "", (
     if .dry_run then "Dry run: nothing was changed.", missing("This would not fit:")
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (.notes[] | plain), missing("This does not fit yet:"),
+        "Change the fetched files only on the old server, or after the move: each step fetches them again.",
         "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
@@ -20,7 +24,7 @@ else "", (
         (.notes[] | plain), missing("This has not started again:")
     elif .stage == "unfinished" then
         "The move is not finished, and none of your services has started here.", missing("Still missing:"),
-        "To go back instead, on the old server:", "    sudo caxton move --undo"
+        (select(.can_undo) | "To go back instead, on the old server:", "    sudo caxton move --undo")
     else
         if .changed then "This server is \(.node_id) now." else "This server is \(.node_id) already: nothing has changed." end,
         (.previous | select(length > 0) | "What this server had there before is in:", "  \(.[] | plain)"),

@@ -208,8 +208,9 @@ prepare_move() {
     fetch_host
     run_step host try_dumps
     report_refusals
+    is_dry_run || note_old_address
     end_run 'done'
-    add_note "This server has the old one's name and ssh host keys now, so ssh may warn at your next login."
+    add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"
     jq -n --slurpfile state "$recovering" --slurpfile missing "$scratch/missing" --arg rest "$rest" '$state[0]
         | {stage: "prepared", node_id, as_of: first(.backups[] | select(.name == $rest)).created_at, $missing, notes: (.notes // []),
            next: ["sudo caxton move --hand-over"]}' >"$scratch/result.json"

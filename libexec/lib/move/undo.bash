@@ -90,7 +90,7 @@ void_code() {
     fi
     if [[ $successor == yes ]]; then
         rename_note handed-over
-        give_up_step exists "the new server has taken over in this moment" "there: sudo caxton move --finish $(hand_over_value .code)"
+        give_up_step exists "the new server has taken over in this moment" "there: sudo caxton move --finish $(hand_over_value .code) --force"
     fi
     [[ -n $reason || $successor == no ]] || reason=$successor
     if [[ -n $reason ]]; then

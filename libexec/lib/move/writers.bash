@@ -4,8 +4,8 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and hand-over.bash declare the variables; jq and awk have their own
 
-# Logins, mounts, the firewall, the clock and the logs need these.
-lasting_units='^(firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'
+# Logins, routes, mounts, the firewall, the clock and the logs need these.
+lasting_units='^(dropbear|frr|bird6?|firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'
 engine_units='^(docker|containerd|podman)[.](service|socket)$'
 cron_units='^(cron|atd|anacron)[.]service$'
 
@@ -46,15 +46,17 @@ list_kept_units() {
     fi
 }
 
-# describe_units: prints {name, type, state, group, has_tasks} for each unit that systemd knows.
+# describe_units: prints what writers.jq needs of each unit that systemd knows.
 describe_units() {
     systemctl list-units --all --plain --no-legend --type service,socket,timer,path | awk '$2 == "loaded" {print $1}' |
-        xargs -r -d '\n' systemctl show --property Id,Type,ActiveState,ControlGroup,UnitFileState -- |
+        xargs -r -d '\n' systemctl show --property Id,Type,ActiveState,ControlGroup,UnitFileState,ExecStart -- |
         awk -v RS= -F '\n' '{split("", value); for (i = 1; i <= NF; i++) value[substr($i, 1, index($i, "=") - 1)] = substr($i, index($i, "=") + 1)
             events = "/sys/fs/cgroup" value["ControlGroup"] "/cgroup.events"; text = ""
             if (value["ControlGroup"] != "") {getline text <events; close(events)}
-            print value["Id"] "\t" value["Type"] "\t" value["ActiveState"] "\t" value["UnitFileState"] "\t" value["ControlGroup"] "\t" (text ~ /populated 1/)}' |
-        jq -Rc '. / "\t" | {name: .[0], type: .[1], state: .[2], is_enabled: (.[3] | IN("enabled", "generated")), group: .[4], has_tasks: (.[5] == "1")}'
+            print value["Id"] "\t" value["Type"] "\t" value["ActiveState"] "\t" value["UnitFileState"] "\t" value["ControlGroup"] "\t" (text ~ /populated 1/) "\t" \
+                ($0 ~ /ExecStart=[^\n]*podman/)}' |
+        jq -Rc '. / "\t" | {name: .[0], type: .[1], state: .[2], is_enabled: (.[3] | IN("enabled", "generated")), group: .[4], has_tasks: (.[5] == "1"),
+            runs_podman: (.[6] == "1")}'
 }
 
 describe_containers() {

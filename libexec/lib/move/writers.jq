@@ -1,6 +1,6 @@
 # Decides what a hand-over stops, and when. Pure. The input:
 #
-#   units        {name, type, state, is_enabled, group, has_tasks} of all that systemd knows
+#   units        {name, type, state, is_enabled, group, has_tasks, runs_podman} of all that systemd knows
 #   containers   those that run, as `inspect` prints them, with their engine
 #   services     the service files
 #   kept         units that stay; managers: those of the users whose units run without a login
@@ -23,7 +23,8 @@
 | def has_dump:
     (.Name | ltrimstr("/")) as $name
     | (.Config.Labels // {} | [.["com.docker.compose.project"], .["com.docker.compose.service"]]) as [$project, $service]
-    | any($commands[]; .[1:4] == ["save", $project, $service] or IN($name; .[] | splits("[^-A-Za-z0-9_.]+")));
+    | any($commands[]; if (.[0] | contains("compose")) and .[1] == "save" then .[2:4] | IN([$project, $service], ["--docker", $name], ["--podman", $name])
+        else any(.[] | splits("[^-A-Za-z0-9_.]+"); . == $name) end);
 
 [.containers[] | select(has_dump).Config.Labels["com.docker.compose.project"] | values | "compose-project@\(.).service"] as $projects
 
@@ -36,7 +37,9 @@
     if IN(.name; $in.managers[]) then "first"
     elif .name | test($in.patterns.machine) then
         select(.name | test("^(caxton|cx-)") and (startswith("cx-hand-over.") | not)) | if .name | endswith(".timer") then "cx timers" else "cx" end
-    elif (.name | test($in.patterns.lasting)) or (may_write | not) then empty
+    elif .name | test($in.patterns.lasting) then empty
+    elif .type == "oneshot" and .runs_podman and .is_enabled then "engines" # it would start containers at the next boot
+    elif may_write | not then empty
     elif .name | endswith(".timer") or test($in.patterns.cron) then "timers"
     elif .name | test($in.patterns.engines) then "engines"
     elif (.name | test($in.patterns.databases)) or IN(.name; $needed[], $projects[]) then "last"

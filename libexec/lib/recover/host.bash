@@ -256,6 +256,10 @@ note_old_files() {
     fi
     note_numbers
     note_rescue_user
+    note_old_address
+}
+
+note_old_address() {
     list_old_address >"$kept/old-address"
     if [[ -s $kept/old-address ]]; then
         add_note "These files have the old address $(list_lost_addresses | paste -sd ' ') (all: $kept/old-address): $(name_some <"$kept/old-address")"

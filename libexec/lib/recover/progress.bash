@@ -138,6 +138,7 @@ step_entries=(
     choices        # what the team had switched off or told Debian's programs is so here
     firewall       # its units are started
     images         # of the containers
+    claim          # a move has stored the revocation
     backups        # they are started, which is the last step
 )
 

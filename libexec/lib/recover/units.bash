@@ -15,7 +15,7 @@ only_restored() {
     grep -E '^[A-Za-z0-9][-A-Za-z0-9_.:@\\]*\.(service|socket|timer|path)$' | grep -vE -e "$machine_units" -e "$units_with_own_step" | sort -u || true
 }
 
-vpn_units='^(wg-quick@|tailscaled[.]|openvpn|zerotier|strongswan|ipsec[.])'
+vpn_units='^(wg-quick@|tailscaled[.]|openvpn|zerotier|strongswan|ipsec[.]|cloudflared[.@]|netbird[.@]|nebula[.@]|tinc[.@]|teleport[.])'
 
 # without_running_vpn: prints the other units of stdin. The caller may be here by that VPN.
 without_running_vpn() {
