@@ -71,8 +71,8 @@ assert_last() {
         ["reset-host"]=--force)
     for path in $(all_scripts); do
         case ${path##*/} in
-            on-node) continue ;; # prints what its command prints
-            recover) continue ;; # needs a kit and an empty host: recover.bats
+            on-node) continue ;;        # prints what its command prints
+            recover | move) continue ;; # they need a kit and an empty host: recover.bats, test/journeys/move.bats
             local-cluster) words=(status) ;;
             prometheus-rules) words=() ;;
             *) read -ra words <<<"--dry-run ${needs[${path##*/}]-}" ;;

@@ -180,13 +180,13 @@ back_up() {
 # on_new_host <COMMANDS: they have the functions of a recovery that `ada` has started, and a backup of the old host.
 on_new_host() {
     back_up | jq --arg repo "$repo" --arg key "$PWD/etc/backup/sign.pub" \
-        '{node_id: "web-1", pending: ["node"], backups: [{name: "rest-of-host", id, $repo, trusted_key: $key}]}' >new/recovering
+        '{node_id: "web-1", pending: ["node"], backups: [{name: "rest-of-host", id, $repo, trusted_key: $key}]}' >new/etc/recovering
     cx-backup dump --name rest-of-host --component description cx-service/host.json >new/host.json
     cat - /dev/fd/5 5<&0 >new/recover <<'END'
         PATH=$PATH:/usr/sbin SUDO_USER=ada
         for file in procedure recover/data; do source "$CX_ROOT/libexec/lib/$file.bash"; done
         parse_options
-        kept=/var/lib/lost-host/1 recovering=/recovering facts=/host.json backup_cluster=prod backup_identity=${CX_CONFIG%/*}/backup/identity.txt
+        kept=/var/lib/lost-host/1 recovering=/etc/recovering facts=/host.json backup_cluster=prod backup_identity=${CX_CONFIG%/*}/backup/identity.txt
         rest_mode=back recover_line="sudo caxton recover"
 END
     inside new 'bash -euo pipefail -O inherit_errexit -O nullglob -c "source /recover" "$CX_ROOT/libexec/recover"'
