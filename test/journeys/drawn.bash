@@ -114,6 +114,20 @@ hand_server_over() {
     recover_command="sudo caxton move --finish $code"
 }
 
+# validate_result JSON: the last record of a recovery or a move. That of a finished move has the fields of both.
+validate_result() {
+    local result own='{stage, node_id, changed, missing, notes, next, stays_behind, names, addresses, vpn}'
+    result=$(jq -c 'del(.detail, .phase, .run_id, .status, .step, .time)' <<<"$1")
+    case $(jq -r .stage <<<"$result") in
+        null) validate_schema recover "$result" ;;
+        finished)
+            validate_schema move "$(jq -c "$own" <<<"$result")"
+            validate_schema recover "$(jq -c 'del(.stage, .stays_behind, .names, .addresses, .vpn)' <<<"$result")"
+            ;;
+        *) validate_schema move "$result" ;;
+    esac
+}
+
 # recover_and_judge TITLE: on the bare image, a recovery that ends with 0 must also have brought back every file, unless it has
 # named a part that differs.
 recover_and_judge() {
@@ -124,7 +138,7 @@ recover_and_judge() {
     echo "$status" >"$seen/status"
     tail -n 1 "$seen/recovery.jsonl" | jq 'del(.detail, .phase, .run_id, .status, .step, .time)' >"$seen/result.json"
     jq -e .missing "$seen/result.json" >/dev/null || fail "no result, and exit status $status: $(tail -n 5 "$seen"/recovery.{jsonl,log})"
-    validate_schema recover "$(<"$seen/result.json")"
+    validate_result "$(<"$seen/result.json")"
     further=$(jq -r '.differences // "/dev/null"' "$seen/result.json")
     on node-2 cat "$further" >"$seen/differences"
     # The trees are read without the machines' mounts, and nobody sees the directory below one.

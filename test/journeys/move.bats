@@ -36,7 +36,7 @@ type_at_new_server() { # HEADING [SED]
 
     run -0 --separate-stderr type_at_new_server "Prepare the new server" 's/$/ --yes/'
 
-    validate_schema move "${lines[-1]}"
+    validate_result "${lines[-1]}"
     output="${lines[-1]}" assert_json '.missing == [] and .next == ["sudo caxton move --hand-over"]' true
     assert_equal "$(list_storage)" "$before"
     on node-2 test -e /srv/orders/drafts/of-may/old
@@ -90,7 +90,7 @@ type_at_new_server() { # HEADING [SED]
 
     move_through_pipe
 
-    validate_schema move "$output"
+    validate_result "$output"
     assert_json '.missing == [] and .addresses == ["10.0.0.2"] and any(.stays_behind[]; .what | test("/srv/downloads"))' true
     await_order 10.0.0.2
     assert_all_orders node-2

@@ -2,7 +2,7 @@
 #
 # Each piece of work has a $scratch of its own, for the files that a command overwrites. All other files are shared by links.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # journal.bash declares $scratch
+# shellcheck disable=SC2154,SC2030,SC2031 # journal.bash declares $scratch, and each subshell has its own
 
 beside_max=6 # storage providers allow about ten connections
 declare -gA beside_pids=()
@@ -32,7 +32,7 @@ await_beside() {
         own=$scratch/beside-$name status=0
         wait "${beside_pids[$name]}" || status=$?
         unset -v 'beside_pids[$name]'
-        ((status != 0 && failure == 0)) && failure=$status || rm -f "$own"/{reason,code}
+        if ((status != 0 && failure == 0)); then failure=$status; else rm -f "$own"/{reason,code}; fi
         rm -f "$own/reloaded"
         find "$own" -mindepth 1 -maxdepth 1 -type f -exec mv -t "$scratch" {} +
     done

@@ -256,7 +256,7 @@ finish_move() {
     finish_host
     resume_work
     run_step finish end_silence
-    result=$(make_result | add_advice | jq -c --argjson ports "$(is_dry_run && echo '[]' || list_open_ports)" '. + {stage: "finished", open_ports: $ports}')
+    result=$(make_result | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')
     close_progress
     end_run 'done'
     if [[ -e $CX_CONFIG.recovering ]]; then note_refusals_told; fi

@@ -57,7 +57,7 @@ has_code() { [[ -n $note && $(hand_over_value .code) != null ]]; }
 check_ready() {
     local reason
     read_descriptions
-    [[ -n $(described "$rest" '.backup.rest_of_host // empty') ]] && has_backups ||
+    { [[ -n $(described "$rest" '.backup.rest_of_host // empty') ]] && has_backups; } ||
         give_up unavailable "a move needs the backup of the rest of this host" "sudo caxton setup --rest-of-host"
     reason=$(jq -r 'first(.services[] | select(.error) | "\(.name): \(.error.message)")' "$scratch/services.json")
     [[ -z $reason ]] || give_up invalid "a service file can't be used, so its last backup would fail: $reason" "sudo caxton config check"
