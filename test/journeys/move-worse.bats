@@ -69,7 +69,7 @@ hand_over() {
 
     await_order 10.0.0.1
     assert_all_orders node-1
-    run -65 as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null
+    run -65 as_admin "$move_command --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null
 }
 
 @test "move: a --finish that fails before its claim has served nobody, and can be taken back" {

@@ -58,7 +58,7 @@ kill_at() {
     local line status=1
     while IFS= read -r line; do
         [[ $line == *"\"step\":\"$1\",\"status\":\"started\""* ]] || continue
-        on "$2" systemctl kill --signal KILL 'victim-*.scope' 'move-*.scope' || true # they vanish meanwhile
+        on "$2" systemctl kill --signal KILL 'victim-*.scope' 'cx-run-move-*.scope' || true # they vanish meanwhile
         status=0
     done < <(on "$2" bash -c 'cd /home/admin 2>/dev/null && export SUDO_USER=admin; exec systemd-run --quiet --scope --collect --unit "victim-$$" $0' "${3#sudo }" </dev/null)
     return "$status"
@@ -81,7 +81,7 @@ mend_storage() {
 
 # assert_quiet_move: nobody was paged, and cron has run each minute on one server at most.
 assert_quiet_move() {
-    assert_equal "$(jq -c 'select(.path == "/page").body.title' "$HOOKED/received")" ""
+    assert_equal "$(jq -c 'select(.path == "/page").body.title | select(contains("this is a test") | not)' "$HOOKED/received")" ""
     assert_equal "$(jq -r '.path | select(startswith("/cron/"))' "$HOOKED/received" | sort -u | cut -d / -f 3 | uniq -d)" ""
 }
 

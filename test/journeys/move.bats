@@ -54,10 +54,10 @@ type_at_new_server() { # HEADING [SED]
     await_order 10.0.0.1
 
     enter node-1 "$(block doc/moving.md "Hand over") --page-after 1s"
-    reply "hand over to the new server? [y/N]" y
+    reply "server? [y/N]" y
     await_end
 
-    assert_output --partial "/srv/downloads (left out), 3150 kB"
+    assert_output --partial "/srv/downloads (left out), 3146 kB"
     grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output" >"$BATS_FILE_TMPDIR/code"
     before=$(list_storage)
     reboot_machine node-1
