@@ -40,11 +40,13 @@ hand_over() {
 
 @test "move: a hand-over whose dump or last backup fails starts everything again" {
     local step
+    on node-1 bash -c 'echo "listen_addresses = '\''*'\''" >>/etc/postgresql/17/main/postgresql.conf; systemctl restart postgresql'
     for step in stop_writers stop_databases; do
         as_ops 'sudo caxton move --hand-over --yes' </dev/null | break_storage_at "$step" >"$BATS_TEST_TMPDIR/records"
         output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
         await_order 10.0.0.1
         on node-1 systemctl is-active --quiet cx-node cron
+        on node-9 timeout 5 bash -c ': </dev/tcp/10.0.0.1/5432'
         mend_storage
     done
     assert_all_orders node-1

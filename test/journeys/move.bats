@@ -28,6 +28,11 @@ type_at_new_server() { # HEADING [SED]
     as_admin "$(block doc/moving.md "$1" | sed -e "$passphrase_from_file" -e "${2-}")" </dev/null
 }
 
+# is_healthy: the machines share their CPUs with other tests.
+is_healthy() {
+    as_admin 'sudo caxton status' </dev/null | jq -e '[.checks[] | select(.status != "ok").name] - ["cpu_usage"] == []'
+}
+
 @test "move: the first command starts nothing, also after a reboot, and changes nothing in the storage" {
     local before
     run -73 as_admin "$recover_command --yes" </dev/null
@@ -110,6 +115,6 @@ type_at_new_server() { # HEADING [SED]
     assert_stopped node-1
     wait_until 90 on node-1 test ! -e /etc/systemd/system/cx-hand-over.timer
     as_admin 'sudo caxton backup now && sudo caxton backup drill' </dev/null >&2
-    wait_until 120 as_admin 'sudo caxton status' </dev/null
+    wait_until 120 is_healthy
     assert_quiet_move
 }

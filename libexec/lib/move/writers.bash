@@ -96,6 +96,20 @@ hold_writers() {
     if [[ " $* " == *" last "* ]]; then shut_databases_off; fi
     sync -f "$holds"
     systemctl daemon-reload
+    if [[ " $* " == *" last "* ]]; then apply_address_rules; fi
+}
+
+list_database_scopes() {
+    hand_over_value '.containers[] | select(.when == "last" and .engine == "docker") | "docker-\(.id).scope"'
+}
+
+# apply_address_rules: a reload does not apply them to a running unit, but a change of the property does. This address is nobody's.
+apply_address_rules() {
+    local unit
+    for unit in $(list_units last '.was_active and (.name | endswith(".service"))') $(list_database_scopes); do
+        systemctl set-property --runtime -- "$unit" IPAddressAllow=127.0.0.0/32 2>/dev/null || true # a scope ends with its container
+        rm -f "/run/systemd/system.control/$unit.d/50-IPAddressAllow.conf"
+    done
 }
 
 # shut_databases_off: what another host wrote to a database after its dump would be lost. The firewall stays as it is.
@@ -104,7 +118,7 @@ shut_databases_off() {
     for unit in $(list_units last '.name | endswith(".service")'); do
         echo $'[Service]\n'"$rules $(hostname -I)" >>"$holds/$unit.d/caxton-recovery.conf"
     done
-    for unit in $(hand_over_value '.containers[] | select(.when == "last" and .engine == "docker") | "docker-\(.id).scope"'); do
+    for unit in $(list_database_scopes); do
         write_holds $'[Scope]\n'"$rules" "$unit"
     done
 }
@@ -154,6 +168,8 @@ stop_units() {
 start_writers() {
     local unit name units=()
     release_units
+    apply_address_rules
+    systemctl daemon-reload
     mapfile -t units < <(hand_over_value '.units[] | select(.was_active).name')
     if [[ $(hand_over_value .has_ended_cron_jobs) == true ]]; then rm -f /run/crond.reboot; fi # cron then runs its lines of @reboot
     if ((${#units[@]})); then timeout 15m systemctl start -- "${units[@]}" 2>/dev/null || true; fi
