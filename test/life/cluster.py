@@ -13,6 +13,7 @@ from life import machines, outside
 KIT = "--kit recovery-kit.age --passphrase-file passphrase"
 DOWNLOADS = f"http://{machines.OUTSIDE}:8000"
 NO_BACKUP = {"node", "data of shop"}  # what a recovery calls missing if the storage has no backup of it
+UNDO = "sudo caxton move --undo --yes"
 UNIT = "[Service]\nUser=www-data\nNice=-10\nExecStart=/srv/shop/current/serve\nRestart=always\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -38,6 +39,14 @@ KEYBOARD = contextvars.ContextVar("keyboard")
 
 
 @dataclasses.dataclass
+class Move:
+    """One that has not ended. A second try goes on from here."""
+    machine: machines.Machine  # the new one
+    end_pause: object = None  # from the hand-over on: ends that trouble
+    last_command: str | None = None  # after the hand-over: the finish that it has printed, or UNDO
+
+
+@dataclasses.dataclass
 class Host:
     """A node, and the machine that it has today."""
     name: str
@@ -45,6 +54,21 @@ class Host:
     end_loss: object = None  # while it is lost: ends that trouble
     has_clerk: bool = False  # an agent is pinned to it
     lacks: frozenset = frozenset()  # those of NO_BACKUP that its recovery has named
+    move: Move | None = None
+
+    def end_move(self):
+        """A new machine that the host has not taken is thrown away."""
+        move, self.move = self.move, None
+        if move and move.end_pause:
+            move.end_pause()
+        if move and move.machine is not self.machine:
+            move.machine.power_off()
+
+    def read_shop(self):
+        """Its rows, and its files that are whole. The rows are read first, since the shop stores them last."""
+        rows = self.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").check().out.split()
+        files = [file.name for file in (self.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
+        return {"rows": rows, "files": files}
 
     def has_package(self, package):
         version = subprocess.check_output(["dpkg-deb", "--field", package, "Version"], text=True).strip()
@@ -61,6 +85,8 @@ class Cluster:
         self.is_half_upgraded = False  # daemons of the earlier release may run beside the new package
         self.hosts, self.ca_host = {}, "node-1"
         self.joining = None  # a host whose join has not ended
+        self.left_behind = []  # the old servers of moves. They stay on, so the judge would see their pages, jobs and agents
+        self.hosts_with_rest = set()
         self.version = "1"  # of the shop, for a new host
         self.kit = {}  # its files, kept outside the cluster
         self.numbers, self.machine_numbers = itertools.count(2), itertools.count(1)
@@ -215,7 +241,9 @@ class Cluster:
         """Whether that host now has the backup of its rest. Its own packages have no source, but every machine has them."""
         if host.machine.as_user("cx-backup size --help").status != 0:
             return False
-        description = {"hosts": [host.name], "backup": {"rest_of_host": True, "exclude": ["/usr", "/srv/debs", "/var/lib/mysql", "/var/lib/postgresql"]}}
+        self.hosts_with_rest.add(host.name)
+        description = {"hosts": sorted(self.hosts_with_rest & set(self.hosts)),
+                       "backup": {"rest_of_host": True, "exclude": ["/usr", "/srv/debs", "/var/lib/mysql", "/var/lib/postgresql"]}}
         self.type("sudo caxton edit services/rest-of-host --from -", stdin=json.dumps(description)).check()
         self.type("sudo cx-backup create --service rest-of-host --wait 2m", host).check()
         self.drill(host)
@@ -243,6 +271,7 @@ class Cluster:
         is_recoverable = host.name in self.status()["recoverable"]
         host.end_loss = self.history.begin_trouble("off", "lost_disk", host.name)
         host.machine.power_off()
+        host.end_move()
         self.history.write("losses", host=host.name, recoverable=is_recoverable)
 
     def try_recovery(self, host):
@@ -276,13 +305,46 @@ class Cluster:
         record = {"began": time.time(), "host": host.name}
         try:
             self.run_recovery(host)
-            rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").check().out.split()
+            shop = host.read_shop()
         except machines.Failure as failure:
             is_interrupted = KEYBOARD.get(Keyboard()).interrupted
             self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure))
             raise
-        files = [file.name for file in (host.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
-        self.history.write("recoveries", **record, outcome="done", rows=rows, files=files, lacks=sorted(host.lacks))
+        self.history.write("recoveries", **record, outcome="done", **shop, lacks=sorted(host.lacks))
         self.outside.balance(host.name, host.machine.address)
         host.end_loss()
         host.end_loss, host.lacks = None, frozenset()
+
+    # ---- moves
+
+    def hand_over(self, host):
+        """Returns the command that it prints. The host stays in the balancer, so that uploads come until its shop stops."""
+        move = host.move
+        if not move.end_pause:
+            self.save_rest(host)
+            self.run_with_kit(f"sudo caxton move {KIT} --node-id {host.name} --yes", Host(host.name, move.machine))
+            move.end_pause = self.history.begin_trouble("paused", "move", host.name)
+        try:
+            return self.run("sudo caxton move --hand-over --yes", host).json()["next"][0]
+        except machines.Failure:
+            if host.machine.as_root("! ls /etc/caxton/config.yaml.hand*-over").status == 0:  # it has started everything again
+                move.end_pause()
+                move.end_pause = None
+            raise
+
+    def move(self, host, is_undone):
+        """To a bare machine. A second try repeats the command that has not ended well, whatever its own choice is."""
+        move = host.move = host.move or Move(self.new_bare_machine())
+        if not move.last_command:
+            finish = self.hand_over(host)
+            move.last_command = UNDO if is_undone else finish
+            if not is_undone:
+                self.left_behind.append(Host(host.name, host.machine))
+                host.machine = move.machine
+        if move.last_command == UNDO:
+            self.run(UNDO, host)
+        else:
+            self.run_with_kit(move.last_command, host)
+        self.history.write("moves", read_at=time.time(), host=host.name, **host.read_shop())
+        self.outside.balance(host.name, host.machine.address)
+        host.end_move()

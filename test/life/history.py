@@ -9,6 +9,7 @@ Written by the steps. A span is two records with one `span`; the second adds how
   backups    {began, host}                      cx has acknowledged a backup of the node and of the shop
   losses     {host, recoverable}                its disk is gone; whether cx had just called it recoverable
   recoveries {began, host, outcome, rows, files, lacks}   what the new host has, and what had no backup
+  moves      {read_at, host, rows, files}       what the host has after a move that is finished or undone
 
 Written by the workload, never by cx. accepted and done are the ledgers of test/chaos.
   requests   {began, result, host, row}         result: ok, failed, or unknown if no answer came
@@ -31,8 +32,8 @@ import json
 import threading
 import time
 
-LEDGERS = ["steps", "troubles", "members", "phases", "commands", "backups", "losses", "recoveries", "requests", "sends", "accepted",
-           "done", "jobs", "dumps", "notices", "refusals", "statuses", "ending"]
+LEDGERS = ["steps", "troubles", "members", "phases", "commands", "backups", "losses", "recoveries", "moves", "requests", "sends",
+           "accepted", "done", "jobs", "dumps", "notices", "refusals", "statuses", "ending"]
 EFFECTS = {
     "off": "the host does not run",
     "node": "the host runs, but its node can't be used",
@@ -43,6 +44,7 @@ EFFECTS = {
     "service": "the shop does not work there",
     "disk": "the node's disk is full",
     "maintenance": "the host is out of service on purpose; without a host: any may be",
+    "paused": "the host has handed over for a move, so its services and its node are stopped",
     "bad_version": "a version that does not work is being deployed",
     "storage": "the storage does not answer",
     "storage_clock": "the storage has a wrong clock",

@@ -14,7 +14,7 @@ RULES = {
     "paged": "a failure that lasts reaches the receiver",
     "page_has_cause": "no page is without a cause",
     "all_clear": "no all-clear comes while the cause lasts",
-    "ok_is_true": "a recoverable host comes back with all that was backed up, and the status hides no lost backup and no odd copy",
+    "ok_is_true": "a recoverable host comes back with all that was backed up, a move works and loses nothing, and the status hides no lost backup and no odd copy",
     "messages": "no acknowledged message is lost",
     "planned_times": "each planned time runs once, or is reported",
     "changes": "cx's own changes cut off no work, and fail no request and no send",
@@ -110,13 +110,13 @@ def is_firing_in(notices, begin, end):
 
 
 def may_be_quiet(ledgers, trouble, at):
-    """Nobody can send, the host is in maintenance, or the alert of a dead host stands for this one."""
+    """Nobody can send, the host is in maintenance or moves, or the alert of a dead host stands for this one."""
     effect, host = trouble["effect"], trouble["host"]
     folded_into = set() if effect in ["off", "node", "cut"] else {"off", "node", "cut"}
     # A change of all copies of the shop excuses no host's death.
-    return (any(other["host"] or effect == "service" for other in troubles_in(ledgers, {"maintenance", *folded_into}, at, at, host))
+    return (any(other["host"] or effect == "service" for other in troubles_in(ledgers, {"maintenance", "paused", *folded_into}, at, at, host))
             or any(at - RECEIVER_SECONDS <= refusal["at"] <= at for refusal in ledgers["refusals"])
-            or all(troubles_in(ledgers, {"off", "watcher"}, at, at, member) for member in members_at(ledgers, at)))
+            or all(troubles_in(ledgers, {"off", "watcher", "paused"}, at, at, member) for member in members_at(ledgers, at)))
 
 
 def page_deadline(ledgers, trouble):
@@ -214,13 +214,13 @@ def saved_until(ledgers, loss, at):
     return backup["began"] if is_there else 0
 
 
-def rows_to_expect(ledgers, loss, recovery):
-    """What an earlier loss of that host has rightly taken is not expected again."""
-    earlier = last_before([record for record in ledgers["recoveries"] if record["outcome"] == "done"], loss["host"], loss["at"])
-    since, until = earlier["at"] if earlier else 0, saved_until(ledgers, loss, recovery["at"])
+def rows_to_expect(ledgers, host, at, until):
+    """Those that the host has acknowledged by `until`. What a loss before `at` has rightly taken is not expected again."""
+    earlier = last_before([record for record in ledgers["recoveries"] if record["outcome"] == "done"], host, at)
+    since = earlier["at"] if earlier else 0
     return {*(earlier["rows"] if earlier and until else []),
             *(request["row"] for request in ledgers["requests"]
-              if request["result"] == "ok" and request["host"] == loss["host"] and since < request["at"] < until)}
+              if request["result"] == "ok" and request["host"] == host and since < request["at"] < until)}
 
 
 def is_owed(ledgers, loss, recovery):
@@ -243,7 +243,7 @@ def find_false_recoveries(ledgers):
             continue
         if recovery["lacks"] and is_owed(ledgers, loss, recovery):
             yield Finding("ok_is_true", with_context("no_backup", ledgers, 0, at), at, f"{host} finds no backup: {', '.join(recovery['lacks'])}")
-        if missing := rows_to_expect(ledgers, loss, recovery) - set(recovery["rows"]):
+        if missing := rows_to_expect(ledgers, host, loss["at"], saved_until(ledgers, loss, at)) - set(recovery["rows"]):
             yield Finding("ok_is_true", with_context("rows_lost", ledgers, 0, at), at,
                           f"{host} lacks {len(missing)} rows from before its last backup, such as {min(missing)}")
         bare = set(recovery["rows"]) - set(recovery["files"])
@@ -258,6 +258,22 @@ def find_false_recoveries(ledgers):
             is_recovering = troubles_in(ledgers, {"off"}, work["at"], work["at"], work["host"])
             yield Finding("ok_is_true", "work_before_data" if is_recovering else "work_without_data", work["at"],
                           f"{work.get('agent') or work['job']} ran on {work['host']} without the shop's data")
+
+
+def find_false_moves(ledgers):
+    """The operator tries a move again when the faults have ended. Then it must work, unless backups or hosts are gone."""
+    for step in {step["host"]: step for step in ledgers["steps"] if step["kind"] == "move"}.values():
+        if step.get("outcome") == "failed" and not (troubles_in(ledgers, {"backups_gone"}, 0, step["until"])
+                                                    or troubles_in(ledgers, UNUSABLE, step["at"], step["until"])):
+            yield Finding("ok_is_true", with_context("move_fails", ledgers, 0, step["until"]), step["until"],
+                          f"the move of {step['host']} does not end: {step['reason']}")
+    for move in ledgers["moves"]:
+        host, at = move["host"], move["at"]
+        expected = rows_to_expect(ledgers, host, at, move["read_at"])
+        for part in ["rows", "files"]:
+            if missing := expected - set(move[part]):
+                yield Finding("ok_is_true", with_context(f"move_loses_{part}", ledgers, 0, at), at,
+                              f"after its move, {host} lacks {len(missing)} acknowledged {part}, such as {min(missing)}")
 
 
 def find_false_health(ledgers):
@@ -340,7 +356,7 @@ def find_failed_calls(ledgers):
             # A single host has no other copy to serve while it is changed.
             is_alone = len(members_at(ledgers, begin)) == 1 and (
                 troubles_in(ledgers, {"maintenance"}, begin - EDGE_SECONDS, end) or unfinished_kinds(ledgers, end))
-            if not is_alone and not troubles_in(ledgers, effects, begin - SETTLE_SECONDS, end):
+            if not is_alone and not troubles_in(ledgers, {"paused", *effects}, begin - SETTLE_SECONDS, end):
                 yield Finding("changes", with_context(cause, ledgers, begin - EDGE_SECONDS, end), begin, call["error"])
 
 
@@ -385,6 +401,6 @@ def count_overlaps(ledgers):
 
 
 def judge(ledgers):
-    finders = [find_unpaged, find_false_pages, find_early_all_clears, find_false_recoveries, find_false_health, find_lost_messages,
-               find_wrong_planned_times, find_cut_off_work, find_failed_calls, find_bad_ending]
+    finders = [find_unpaged, find_false_pages, find_early_all_clears, find_false_recoveries, find_false_moves, find_false_health,
+               find_lost_messages, find_wrong_planned_times, find_cut_off_work, find_failed_calls, find_bad_ending]
     return sorted((finding for find in finders for finding in find(ledgers)), key=lambda finding: finding.at)

@@ -75,6 +75,7 @@ def remove_host(cluster, host):
     del cluster.hosts[host.name]
     cluster.note_members()
     host.machine.power_off()
+    host.end_move()
 
 
 @operator(costs=15, hosts=(3, 4), seconds=[20, 100])
@@ -280,6 +281,14 @@ def take_over(cluster, host):
     if cluster.ca_host == host.name:  # as the command says at its end
         cluster.ca_host = survivors[0].name
         cluster.type("sudo cx-ca issue --operator ops --role owner --output ~/.config/caxton").check()
+
+
+@operator(costs=150, owns="host", must_finish=True, end=["finished", "undone"])
+def move(cluster, host, end):
+    """The host hands over to a bare machine. Nothing excuses a page for that, or the loss of a row or a message."""
+    if cluster.is_half_upgraded or "--hand-over" not in host.machine.as_user("caxton move --help || true").check().out:
+        raise Skipped("the running release has no move")
+    cluster.move(host, is_undone=end == "undone")
 
 
 @operator(costs=40, owns="the kit")

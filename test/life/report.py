@@ -7,7 +7,7 @@ from life import history, judge, plan
 
 EVENTS_SECONDS = 120  # before and after a finding
 EVENTS_MAX = 20
-SHOWN_LEDGERS = ["phases", "steps", "troubles", "commands", "notices", "losses", "recoveries", "backups", "statuses"]
+SHOWN_LEDGERS = ["phases", "steps", "troubles", "commands", "notices", "losses", "recoveries", "moves", "backups", "statuses"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -77,5 +77,5 @@ def report(chosen, records, known):
     lines.append(json.dumps({
         "seed": chosen.get("seed"), "seconds": round(records[-1]["at"] - records[0]["at"]), "broken": len(new), "known": len(groups) - len(new),
         "steps": [f"{step['kind']} {step['outcome']}" for step in ledgers["steps"]], "overlaps": judge.count_overlaps(ledgers),
-        **{ledger: len(ledgers[ledger]) for ledger in ["requests", "accepted", "notices", "recoveries"]}}))
+        **{ledger: len(ledgers[ledger]) for ledger in ["requests", "accepted", "notices", "recoveries", "moves"]}}))
     return new, not new and not unseen, lines

@@ -102,7 +102,7 @@ def lose_last_host(cluster, wanted):
 
 
 def keep_logs(cluster, folder):
-    for host in cluster.hosts.values():
+    for host in [*cluster.hosts.values(), *cluster.left_behind]:
         if host.machine.init_pid():
             logs = host.machine.as_root("journalctl -q -o short-unix; cat /var/log/caxton/*.log")
             (folder / f"{host.name}-{host.machine.name}.log").write_text(logs.out)

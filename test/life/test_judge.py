@@ -26,7 +26,7 @@ def trouble(begin, end, effect, cause, host="b"):
 
 
 def step(begin, end, kind, outcome="done"):
-    return span(begin, end, "steps", kind=kind, by="operator", host="b", outcome=outcome)
+    return span(begin, end, "steps", kind=kind, by="operator", host="b", outcome=outcome, reason="")
 
 
 def notice(time, name, subject="b", status="firing", severity="critical"):
@@ -43,6 +43,11 @@ def recovery(rows="", files=None, outcome="done", recoverable=True, lacks=()):
             + at(501, "losses", host="b", recoverable=recoverable)
             + at(560, "recoveries", began=510, host="b", outcome=outcome, rows=list(rows), files=list(rows if files is None else files),
                  lacks=lacks, error=""))
+
+
+def move(rows="", files=None):
+    """Of b, which is paused from 700 to 760."""
+    return trouble(700, 760, "paused", "move") + at(760, "moves", read_at=755, host="b", rows=list(rows), files=list(rows if files is None else files))
 
 
 def message(time, agent="clerk-b"):
@@ -79,6 +84,7 @@ GONE = trouble(200, 230, "backups_gone", "rollback", None)
 INWARD_CUT = trouble(200, 400, "cut", "cut_inward")
 HALF_UPGRADED = step(110, 120, "upgrade", "interrupted") + step(500, 600, "upgrade")
 PAGE_AND_ALL_CLEAR = notice(240, "node_down") + notice(300, "node_down", status="resolved")
+FAILED_MOVE = step(700, 760, "move", "failed")
 FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 
 # (rule and cause, a history that breaks it, similar ones that break nothing)
@@ -120,6 +126,20 @@ TABLE = [
     ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status("recoverable")), [GONE + at(240, "statuses", **status("backup")), GONE]),
     ("ok_is_true versions_differ with deploy unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
      [step(110, 120, "deploy", "interrupted") + ending()]),
+    ("ok_is_true move_loses_rows with move", upload(701, "x") + move("", "x"),
+     [upload(701, "x") + move("x"), upload(701, "x", "unknown") + move(), upload(757, "x") + move(), upload(300, "x") + recovery() + move()]),
+    ("ok_is_true move_loses_files with move", upload(701, "x") + move("x", ""), []),
+    ("ok_is_true move_loses_rows with lost_disk move", upload(150, "x") + recovery("x") + move("", "x"), []),
+    ("ok_is_true move_fails with move unfinished_move", FAILED_MOVE,
+     [FAILED_MOVE + step(800, 900, "move"), FAILED_MOVE + GONE, FAILED_MOVE + trouble(650, 710, "off", "lost_disk", "a")]),
+    ("page_has_cause node_down with move", move() + notice(740, "node_down"), [move()]),
+    ("page_has_cause service_down with move", move() + notice(740, "service_down", "shop"), []),
+    ("paged stopped_shop", SHOP_DOWN, [SHOP_DOWN + trouble(190, 400, "paused", "move")]),
+    ("paged shutdown", SHUTDOWN, [SHUTDOWN + trouble(190, 400, "paused", "move", "a")]),
+    ("changes request_fails", upload(900, "x", "failed") + move(), [upload(710, "x", "failed") + move()]),
+    ("changes send_fails", FAILED_SEND + move(), [FAILED_SEND + trouble(200, 260, "paused", "move")]),
+    ("changes job_cut_off with move", job(710, "begin") + move(), []),
+    ("messages lost with move", message(699) + move(), []),
     ("messages lost", message(150), [message(150) + done(155)]),
     ("messages lost", message(150) + recovery(), [message(300) + recovery()]),
     ("messages lost", message(300, "clerk-a") + recovery(), []),
