@@ -35,7 +35,7 @@ struct drill_options {
     const char *progress;
     const char *max_files;
     int64_t files_ms;
-    bool no_start;
+    bool no_start, no_named_files;
     bool keep;
 };
 
@@ -50,6 +50,8 @@ static const cx_option options[] = {
      "restore files for no longer than this; no limit with --max-files 0"},
     {"no-start", CX_FLAG(struct drill_options, no_start), NULL, NULL,
      "restore and check only; start no node"},
+    {"no-named-files", CX_FLAG(struct drill_options, no_named_files), NULL, NULL,
+     "don't look in the backup for the files that this host's settings name"},
     {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL,
      "keep the scratch directory, for a week at least"},
     {"progress", CX_CHOICE(struct drill_options, progress), "auto|json|none", "auto",
@@ -468,10 +470,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         return false;
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
-    if (note_step(&drill, "restore",
-                  is_described && restore_data(&drill, config, &backup, &failure) &&
-                      drill_check_named_files(run, config, &backup, service, drill.data, &failure),
-                  &failure))
+    if (note_step(
+            &drill, "restore",
+            is_described && restore_data(&drill, config, &backup, &failure) &&
+                (option->no_named_files ||
+                 drill_check_named_files(run, config, &backup, service, drill.data, &failure)),
+            &failure))
         load_dumps(&drill, run, &backup, service);
     if (drill.ok && verifies && !has_everything(&drill, &backup))
         cx_remark(run, "backup.verify has not run, since it needs all files: --max-files 0 and "

@@ -152,10 +152,11 @@ try_dump() {
     fi
     choose_backup "$1"
     say "trying the dump of $1"
-    if ! CX_CONFIG=$scratch/planned/config.yaml answer cx-restore drill "${backup_options[@]}" --max-files 1 --no-start --quiet >"$scratch/drill.json" 2>/dev/null; then
+    if ! CX_CONFIG=$scratch/planned/config.yaml answer cx-restore drill "${backup_options[@]}" --max-files 1 --no-start --no-named-files --quiet \
+        >"$scratch/drill.json" 2>/dev/null; then
         reason=$(<"$scratch/reason")
     else
-        reason=$(jq -r 'first(.steps[] | select(.ok | not)) | .error.message? // .reason // .name' "$scratch/drill.json")
+        reason=$(jq -r 'first(.steps[] | select(.ok | not)) | .detail // .name' "$scratch/drill.json")
         jq -r '.not_loaded[].reason' "$scratch/drill.json" | while IFS= read -r reason; do add_note "The dump of $1 was not tried: $reason"; done
     fi
     [[ -z $reason ]] || add_missing "dump of $1" "$reason" "give this host what the dump needs; then: $recover_line"

@@ -5,7 +5,7 @@
 # shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and hand-over.bash declare the variables; jq and awk have their own
 
 # Logins, routes, mounts, the firewall, the clock and the logs need these.
-lasting_units='^(dropbear|frr|bird6?|firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'
+lasting_units='^(sshd-.*|dropbear|frr|bird6?|firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'
 engine_units='^(docker|containerd|podman)[.](service|socket)$'
 cron_units='^(cron|atd|anacron)[.]service$'
 
