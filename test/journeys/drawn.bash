@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
 
-load servers
+load ../journeys/servers
 
 drawn=$BATS_TEST_DIRNAME/drawn
 
