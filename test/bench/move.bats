@@ -50,9 +50,9 @@ measure_move() { # FIGURE OLD NEW
     measure "$@" move_by_pipe "$2" "$3"
 }
 
-# recover_by_hand OLD NEW: the application stops first, or the orders during the backup would be lost.
+# recover_by_hand OLD NEW: the application is frozen first, or the orders during the backup would be lost.
 recover_by_hand() {
-    on "$1" systemctl stop orders
+    on "$1" systemctl kill --signal STOP orders
     on "$1" caxton backup now >&2
     power_off "$1"
     on "$2" caxton recover "${with_kit[@]}" --same-name </dev/null
