@@ -128,7 +128,7 @@ takes_commands() {
     moved="1s,^,cx-backup keygen; mkdir /srv/backups /srv/shop; echo open >/srv/shop/index.html; "
     moved+="caxton edit backup --from - <<<'backup: {destinations: [{type: local\, path: /srv/backups}]}',"
     moved+="; /--replace-key/s/.*//" # it needs the server of the CA: test/journeys/upgrade-backups.bats
-    moved+="; /--to rescued/s/.*//" # it needs a bucket with versions
+    moved+="; /--to rescued/s/.*//"  # it needs a bucket with versions
     moved+="; /--all-nodes/s,\(.*\) ca.crt .*,cx-backup create; \1 $CX_CLUSTER_DIR/node-1/certs/ca.crt --repo /srv/backups,"
     run_page doc/reference/backups.md --nodes 1 --no-watch
 }

@@ -138,7 +138,7 @@ fetch_service_files() {
     local name
     ! is_planned || return 0
     for name in "${services[@]}"; do
-        [[ -n ${beside_pids[files-$name]-} ]] || start_beside "files-$name" fetch_files_of "$name"
+        [[ -n ${beside_pids["files-$name"]-} ]] || start_beside "files-$name" fetch_files_of "$name"
     done
     ((${#services[@]} == 0)) || await_beside "${services[@]/#/files-}"
 }
