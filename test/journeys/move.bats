@@ -20,8 +20,9 @@ setup_file() {
     on node-2 install -D -m 600 /root/visitor.pub /root/.ssh/authorized_keys
 }
 
+# list_storage: without the records that the old server stores when it likes.
 list_storage() {
-    on node-9 find /home/backups/caxton -type f -printf '%P %s %T@\n' | sort
+    on node-9 find /home/backups/caxton -type f ! -name 'crl-*' ! -name 'settings-*' -printf '%P %s %T@\n' | sort
 }
 
 type_at_new_server() { # HEADING [SED]
@@ -44,6 +45,7 @@ is_healthy() {
     validate_result "${lines[-1]}"
     output="${lines[-1]}" assert_json '.missing == [] and .next == ["sudo caxton move --hand-over"]' true
     assert_equal "$(list_storage)" "$before"
+    on node-1 cx-backup records --dry-run --quiet >&2 # nothing is revoked
     on node-2 test -e /srv/orders/drafts/of-may/old
     reboot_machine node-2
     assert_stopped node-2
@@ -80,7 +82,8 @@ is_healthy() {
 
     await_order 10.0.0.1
     assert_all_orders node-1
-    assert_equal "$(jq -r 'select(.path == "/page").body.status' "$HOOKED/received" | xargs)" "firing resolved"
+    assert_equal "$(jq -r 'select(.path == "/page").body | select(.title | contains("this is a test") | not).status' "$HOOKED/received" | uniq | xargs)" \
+        "firing resolved" # a page is sent again if the reboot has come before it was noted
     run -65 type_at_new_server Finish "s/CODE/$(<"$BATS_FILE_TMPDIR/code")/"
     assert_stopped node-2
 }

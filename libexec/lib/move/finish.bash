@@ -44,7 +44,7 @@ is_code_valid() { # CODE
 }
 
 describe_void_code() {
-    echo "the code $code does not name the newest backups of ${option[node_id]}, of which the last is $(jq -r 'map(.id) | max' "$scratch/newest.json")"
+    echo "the code $code does not name the newest backups of ${option[node_id]}"
 }
 
 # insists_on_claim: an --undo that has crossed the claim has yielded to it, and has printed the command with --force.
@@ -52,7 +52,7 @@ insists_on_claim() {
     ${option[force]} && awaits_claim && recovering=$CX_CONFIG.recovering is_step_done claim
 }
 
-void_code_hint="if it is typed right, the old server has taken the move back, and serves. There, sudo caxton move --hand-over prints a new code"
+void_code_hint="check it for a typo. On the old server, sudo caxton move --hand-over prints it again; after an --undo, that server serves, and makes a new one"
 
 # choose_last_backups: the survey may be older than they are. The key that it has found for the node has signed them all, or no restore
 # accepts them.

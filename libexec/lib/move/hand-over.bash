@@ -213,7 +213,8 @@ take_hand_over_back() {
 }
 
 print_hand_over() {
-    jq -c --arg node "${option[node_id]}" '{stage: "handed_over", node_id: $node, code, backups, stays_behind, next: ["sudo caxton move --finish \(.code)"],
+    jq -c --arg node "${option[node_id]}" '{stage: "handed_over", node_id: $node, code, backups, stays_behind,
+        next: [select(.has_successor | not) | "sudo caxton move --finish \(.code)"],
         notes: [if .has_successor then "The new server has taken over."
                 else "To go back: sudo caxton move --undo. This server pages if the new one has not taken over by \(.page_at | strftime("%H:%M")) UTC." end]}' \
         "$note" | print_move_result

@@ -7,10 +7,10 @@ def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what |
 
 if .stage == "asking" then
     behind("No backup has these, so they stay behind:"),
-    "These will stop. If your login needs one of them, add --keep UNIT:",
+    "These will stop, with cron and all timers. If your login needs one of them, add --keep UNIT:",
     "  \([(.units[] | select(.was_active and (.when | IN("first", "last", "engines"))).name | rtrimstr(".service")), .containers[].name] | unique | join(", ") | plain)"
 else "", (
-    if .dry_run then "Dry run: nothing was changed.", missing("This would not fit:")
+    if .dry_run then missing("This would not fit:")
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (.notes[] | plain), missing("This does not fit yet:"),
@@ -18,7 +18,7 @@ else "", (
         "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
-        "Next, on the new server:", "    \(.next[0])"
+        (.next[] | "Next, on the new server:", "    \(.)")
     elif .stage == "undone" then
         if .changed then "\(.node_id) serves again." else "\(.node_id) has not handed over: nothing has changed." end,
         (.notes[] | plain), missing("This has not started again:")
@@ -32,6 +32,8 @@ else "", (
         (.owner_certificate | strings | "Your owner's certificate is in \(.): that is root on all hosts."),
         missing("Still missing:"),
         (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see doc/install.md#ports"),
+        (select(.changed) | "Its first backups and a drill are under way: until they end, the status says that it is not recoverable."),
+        "Delete the kit and its passphrase here. Keep the old server for some days, and then erase it.",
         "", behind("These have stayed behind, on the old server:"),
         (select(.vpn != []) | "Both machines now have the keys of \(.vpn | map(plain) | join(", ")). Stop that on the old one."),
         "Now point \(if .names == [] then "the old server's names" else "these names" end) at \(.addresses | join(" and "))\(if .names == [] then "." else ":" end)",

@@ -127,7 +127,7 @@ confirm_rest() {
     fi
     if puts_rest_back && ! has_consent; then
         say "this host gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
-            "Root will run what is among them, also what an intruder has left; after a break-in, use --data-only"
+            "Root will run what is among them, also what an intruder has left; after a break-in, use$([[ ${0##*/} != move ]] || echo " caxton recover") --data-only"
         if is_ufw_of_image; then say "this host's firewall, ufw, lets only ssh in, and the lost host did not use it: it will be switched off"; fi
         warn_of_numbers
         if can_ask && ! ${option[yes]}; then option[same_name]=true; fi
