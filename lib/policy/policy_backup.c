@@ -1,4 +1,5 @@
 /* backup: schedule, destinations, components. */
+#include <ctype.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -15,10 +16,13 @@ static const char *const components[] = {
 
 static void read_time(cx_field *time)
 {
-    if (!cx_json_has_text(time->parent->value, "frequency", "hourly"))
+    const char *frequency = cx_json_text_or_empty(time->parent->value, "frequency");
+
+    if (strcmp(frequency, "hourly") != 0 && !isdigit(frequency[0]))
         cx_field_read(time);
     else if (time->node != NULL)
-        cx_field_blame(time, NULL, "an hourly backup can't have a time of day");
+        cx_field_blame(time, NULL, "%s can't have a time of day",
+                       isdigit(frequency[0]) ? "a backup every few minutes" : "an hourly backup");
 }
 
 static void read_day(cx_field *day)
@@ -36,11 +40,15 @@ static void read_day(cx_field *day)
 }
 
 static const cx_rule kind_keys[] = {
-    {"frequency", CX_TYPE_WORD, "daily", .except = {{"incremental_backup", "hourly"}},
+    {"frequency", CX_TYPE_WORD, "daily", .only = CX_WORDS("full_backup"),
      .words = CX_WORDS("hourly", "daily", "weekly", "monthly"),
-     .doc = "How often this kind is made."},
+     .doc = "How often full backups are made."},
+    {"frequency", CX_TYPE_WORD, "hourly", .only = CX_WORDS("incremental_backup"),
+     .words = CX_WORDS("5m", "10m", "15m", "30m", "hourly", "daily", "weekly", "monthly"),
+     .doc = "How often incremental backups are made. Those between the full hours are kept for a "
+            "day."},
     {"time", CX_TYPE_TIME, "02:00", .read = read_time,
-     .doc = "The time of day; an hourly backup has none."},
+     .doc = "The time of day; an hourly or more frequent backup has none."},
     {"day", .read = read_day, .kind = "weekday, or 1 to 28", .derived = "`sunday` or `1`",
      .doc = "The day of a weekly or monthly backup."},
     {"retention", CX_TYPE_DURATION, "30d", CX_HOURS(1), CX_DAYS(3660),

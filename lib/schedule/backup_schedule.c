@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "schedule/calendar.h"
+
 enum { HOUR_SECONDS = 3600, SLACK_HOURS = 2 };
 
 /* Takes the time of day, and the day where it fits, from the policy's full backups. */
@@ -16,17 +18,26 @@ static json_t *make_entry(const char *frequency, const json_t *full)
     return json_pack("{s:s, s:s, s:s}", "frequency", frequency, "time", time, "day", "sunday");
 }
 
+int cx_backup_interval_minutes(const json_t *schedule)
+{
+    return cx_calendar_minutes(
+        cx_json_text_or_empty(json_object_get(schedule, "incremental_backup"), "frequency"));
+}
+
 json_t *cx_backup_schedule_of(const json_t *schedule, const json_t *service)
 {
     const json_t *backup = json_object_get(service, "backup");
     const char *frequency = json_string_value(json_object_get(backup, "frequency"));
     json_t *full = json_object_get(schedule, "full_backup");
+    const bool is_frequent = cx_backup_interval_minutes(schedule) > 0;
     bool is_hourly =
-        cx_json_has_text(full, "frequency", "hourly") ||
+        is_frequent || cx_json_has_text(full, "frequency", "hourly") ||
         cx_json_has_text(json_object_get(schedule, "incremental_backup"), "frequency", "hourly");
 
     if (frequency == NULL && is_hourly && json_array_size(json_object_get(backup, "stop")) > 0)
         frequency = "daily"; /* an outage each hour must be asked for */
+    if (frequency == NULL && is_frequent && json_array_size(json_object_get(backup, "before")) > 0)
+        frequency = "hourly"; /* that command may begin a maintenance */
     if (frequency == NULL)
         return json_deep_copy(schedule);
     if (strcmp(frequency, "hourly") == 0)

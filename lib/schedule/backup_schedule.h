@@ -5,5 +5,7 @@
 
 /* Adapts the `schedule` of a backup policy to a description; either may be NULL. New reference. */
 json_t *cx_backup_schedule_of(const json_t *schedule, const json_t *service);
+/* The minutes between two incremental backups; 0: an hour or more. */
+int cx_backup_interval_minutes(const json_t *schedule);
 /* The age from which the newest backup of a service is overdue; 0: the description leaves that to the policy. */
 int64_t cx_backup_max_age_seconds(const json_t *service);

@@ -27,18 +27,24 @@ static json_t *make_calendar(json_t *systemd, json_t *cron)
     return json_pack("{s:o, s:o}", "systemd", systemd, "cron", cron);
 }
 
+int cx_calendar_minutes(const char *frequency)
+{
+    return atoi(frequency);
+}
+
 json_t *cx_calendar_describe(const char *frequency, const json_t *keys, int delay_minutes)
 {
     const char *time = json_string_value(json_object_get(keys, "time")) ?: "00:00";
     int planned = atoi(time) * 60 + atoi(time + strlen("HH:"));
     int delayed = MIN(planned + delay_minutes, LAST_MINUTE);
     int hour = delayed / 60, minute = delayed % 60, day = (int)cx_json_int_or_zero(keys, "day");
+    int step = strcmp(frequency, "quarter-hourly") == 0 ? 15 : cx_calendar_minutes(frequency);
     CX_AUTO(cx_free) char *weekdays = list_weekdays(keys);
 
     if (strcmp(frequency, "minutely") == 0)
         return make_calendar(json_string("minutely"), json_string("* * * * *"));
-    if (strcmp(frequency, "quarter-hourly") == 0)
-        return make_calendar(json_string("*:0/15"), json_string("*/15 * * * *"));
+    if (step > 0)
+        return make_calendar(json_sprintf("*:0/%d", step), json_sprintf("*/%d * * * *", step));
     if (strcmp(frequency, "hourly") == 0)
         return make_calendar(planned > 0 ? json_sprintf("*:%02d", planned % 60)
                                          : json_string("hourly"),

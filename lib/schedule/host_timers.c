@@ -1,5 +1,6 @@
 #include "schedule/host_timers.h"
 
+#include "schedule/backup_schedule.h"
 #include "schedule/calendar.h"
 
 enum { AS_ROOT = 1, PERSISTENT = 2 };
@@ -51,10 +52,13 @@ json_t *cx_host_timers(const cx_timer_needs *needs, const json_t *backup_policy,
     CX_AUTO(cx_json_free) json_t *twenty_past = json_pack("{s:s}", "time", "00:20");
     CX_AUTO(cx_json_free) json_t *at_night = json_pack("{s:s}", "time", "03:00");
     bool renews = json_is_true(json_object_get(json_object_get(policy, "certificates"), "renew"));
+    const int minutes = cx_backup_interval_minutes(backup_times);
+    /* A twelfth of the interval. */
+    CX_AUTO(cx_free) char *delay = minutes > 0 ? cx_format("%ds", minutes * 5) : cx_strdup("5m");
     const struct timer timers[] = {
-        {"cx-backup", needs->backups, NULL, backup_times, "5m", PERSISTENT, "cx-backup run --json",
+        {"cx-backup", needs->backups, NULL, backup_times, delay, PERSISTENT, "cx-backup run --json",
          "cx-backup run", "backups that the policy says are due"},
-        {"cx-backup-services", needs->backups && needs->service_backups, NULL, backup_times, "5m",
+        {"cx-backup-services", needs->backups && needs->service_backups, NULL, backup_times, delay,
          AS_ROOT | PERSISTENT, "cx-backup run --services --json", "cx-backup run --services",
          "backups of services that the policy says are due"},
         /* Root can read the identity on every host, and can run `verify` as the user of each service. */

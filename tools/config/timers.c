@@ -37,7 +37,7 @@ static void add_service_times(const cx_config *config, json_t *schedule)
     size_t at;
 
     if (schedule == NULL || has_frequency(schedule, "hourly") ||
-        !cx_services_load(config, &services, &ignored))
+        cx_backup_interval_minutes(schedule) > 0 || !cx_services_load(config, &services, &ignored))
         return;
     json_array_foreach (services, at, service) {
         CX_AUTO(cx_json_free) json_t *own = cx_backup_schedule_of(schedule, service);

@@ -74,6 +74,11 @@ bool cx_backup_is_full(const char *id)
     return last != NULL && (size_t)(last - id) > size && memcmp(last - size, "-full", size) == 0;
 }
 
+bool cx_backup_is_interim(const char *id)
+{
+    return cx_ends_with(id, "-incremental-0000");
+}
+
 void cx_manifest_free(cx_manifest **owner)
 {
     cx_manifest *manifest = CX_TAKE(*owner);
@@ -95,6 +100,7 @@ void cx_manifest_free(cx_manifest **owner)
     cx_free(&manifest->node_id);
     cx_free(&manifest->version);
     cx_free(&manifest->sealed_paths);
+    cx_free(&manifest->followed_by);
     cx_free(&manifest);
 }
 
@@ -166,14 +172,16 @@ json_t *cx_manifest_to_json(const cx_manifest *manifest, bool as_shown)
                           "stored_bytes", (json_int_t)manifest->index.stored_bytes, "sha256",
                           hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256));
     return json_pack(
-        "{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:s*}",
+        "{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:s*, "
+        "s:o*, s:s*}",
         "format", manifest->format, "id", manifest->id, "type", manifest->type, "parent",
         manifest->parent, "cluster", manifest->cluster, "node_id", manifest->node_id, "version",
         manifest->version, "created_at", cx_json_time(manifest->created_ms), "files",
         (json_int_t)manifest->files, "bytes", (json_int_t)manifest->bytes, "missing",
         (json_int_t)manifest->missing, "recipients", cx_recipients_to_json(&manifest->recipients),
         "components", components, "index", index, "indexes", indexes, "sealed_paths",
-        manifest->sealed_paths);
+        manifest->sealed_paths, "interim", manifest->is_interim ? json_true() : NULL, "followed_by",
+        manifest->followed_by);
 }
 
 /* ---- reading */
@@ -441,6 +449,8 @@ static bool parse_head(const json_t *json, cx_manifest *manifest, cx_err *err)
     manifest->id = cx_strdup(id);
     manifest->parent = cx_strdup(parent);
     manifest->sealed_paths = cx_strdup(json_string_value(json_object_get(json, "sealed_paths")));
+    manifest->is_interim = json_is_true(json_object_get(json, "interim"));
+    manifest->followed_by = cx_strdup(json_string_value(json_object_get(json, "followed_by")));
     return need_id(json, "manifest", "type", &manifest->type, err) &&
            need_id(json, "manifest", "cluster", &manifest->cluster, err) &&
            need_id(json, "manifest", "node_id", &manifest->node_id, err) &&

@@ -48,6 +48,8 @@ typedef struct cx_manifest {
     int64_t missing;              /* entries that could not be read: the backup has all but these */
     cx_age_recipients recipients; /* each can open it; none: 0.1.0 made it, and did not say */
     char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
+    bool is_interim;    /* a timer has made it between the full hours */
+    char *followed_by;  /* of dumps: the name that its run saves last; NULL: not said */
     cx_manifest_component *components;
     size_t component_count;
     cx_segment index;           /* format 1; the id is not used */
@@ -66,6 +68,8 @@ char *cx_backup_id(int64_t wall_ms, const char *node_id, const char *type, uint1
 char *cx_backup_name(const char *id, const char *node_id);
 /* Whether it is of a full one ("…-full-1a2b"). */
 bool cx_backup_is_full(const char *id);
+/* Whether it may be of an interim one, whose random digits are 0. Earlier releases drew that, too: only the manifest proves it. */
+bool cx_backup_is_interim(const char *id);
 /* The time in such an id, to the second; false when it has none. */
 bool cx_backup_id_time(const char *id, int64_t *wall_ms);
 

@@ -78,6 +78,7 @@ bool cx_prune_count(struct prune *prune, const cx_stored_backup *stored, int ste
         return false;
     counted->created_ms = manifest->created_ms;
     counted->is_partial = manifest->missing > 0;
+    counted->is_interim = manifest->is_interim;
     counted->is_known = manifest->has_signer;
     if (!counted->is_known)
         return true;
@@ -194,6 +195,7 @@ static bool judge_backup(struct prune *prune, cx_stored_backup *stored, cx_reten
     backup->is_good = counted.lost == 0;
     backup->is_damaged = counted.lost > 0;
     backup->is_partial = counted.is_partial;
+    backup->is_interim = counted.is_interim;
     if (backup->is_good && !cx_list_has(&prune->good_names, stored->name ?: ""))
         cx_list_add(&prune->good_names, stored->name ?: "");
     return true;

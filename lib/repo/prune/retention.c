@@ -148,15 +148,24 @@ static enum trust find_trust(const cx_retention_backup *backup)
                : TRUST_GOOD;
 }
 
+/* Where each backup lacks some file, a later one that lacks some has to do. */
+static bool is_superseded(const cx_retention_backup *backup, int64_t newest_good_ms,
+                          int64_t newest_whole_ms)
+{
+    return backup->is_interim &&
+           backup->created_ms < (backup->is_partial ? newest_good_ms : newest_whole_ms);
+}
+
 /* Applies the rules as if there were only the backups with at least this trust. */
-static void keep_numbers(const cx_retention_backup *backups, size_t total, enum trust least,
-                         const cx_retention_policy *policy, cx_retention_reason *reasons)
+static void keep_numbers(const cx_retention_backup *backups, const bool *is_spare, size_t total,
+                         enum trust least, const cx_retention_policy *policy,
+                         cx_retention_reason *reasons)
 {
     struct place *order = cx_alloc(total + 1, sizeof *order);
     size_t count = 0;
 
     for (size_t i = 0; i < total; i++)
-        if (find_trust(&backups[i]) >= least)
+        if (find_trust(&backups[i]) >= least && !is_spare[i])
             order[count++] = (struct place){backups[i].created_ms, i};
     qsort(order, count, sizeof *order, newest_first);
     keep_number(backups, order, count, policy->last, CX_RETENTION_LAST, reasons);
@@ -171,17 +180,24 @@ void cx_retention_plan(const cx_retention_backup *backups, size_t count,
                        const cx_retention_policy *policy, int64_t now_ms,
                        cx_retention_reason *reasons)
 {
-    int64_t newest_good_ms = INT64_MIN;
+    int64_t newest_good_ms = INT64_MIN, newest_whole_ms = INT64_MIN;
+    CX_AUTO(cx_free) bool *is_spare = cx_alloc(count + 1, sizeof *is_spare);
 
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         if (backups[i].is_good && backups[i].created_ms > newest_good_ms)
             newest_good_ms = backups[i].created_ms;
+        if (backups[i].is_good && creation_if_whole(&backups[i]) > newest_whole_ms)
+            newest_whole_ms = backups[i].created_ms;
+    }
     for (size_t i = 0; i < count; i++) {
         const cx_retention_backup *backup = &backups[i];
         int64_t keep_ms = backup->is_full ? policy->keep_full_ms : policy->keep_incremental_ms;
         int64_t since_ms =
             backup->created_ms > backup->arrived_ms ? backup->created_ms : backup->arrived_ms;
 
+        is_spare[i] = is_superseded(backup, newest_good_ms, newest_whole_ms);
+        if (is_spare[i] && policy->keep_interim_ms > 0 && policy->keep_interim_ms < keep_ms)
+            keep_ms = policy->keep_interim_ms;
         if (!backup->is_good && !(backup->is_damaged && backup->created_ms < newest_good_ms))
             reasons[i] = CX_RETENTION_DOUBT;
         else if (backup->arrived_ms > now_ms + EARLY_MS)
@@ -193,7 +209,7 @@ void cx_retention_plan(const cx_retention_backup *backups, size_t count,
                 cx_retention_is_last(backups, count, i) ? CX_RETENTION_LAST_FULL : CX_RETENTION_OLD;
     }
     for (enum trust least = TRUST_SIGNED; least <= TRUST_CONFIRMED; least++)
-        keep_numbers(backups, count, least, policy, reasons);
+        keep_numbers(backups, is_spare, count, least, policy, reasons);
 
     const size_t whole = find_last_whole(backups, count, newest_good_ms);
 

@@ -11,6 +11,8 @@
  * By number the newest ones are kept, and the newest of each of the last days, weeks, months and years, by when they were made.
  * A damaged backup takes no good one's place. Nor does one whose arrival contradicts its date: a stolen host can sign any date.
  *
+ * An interim backup counts for no number and may go sooner, once a later good one exists that lacks no file.
+ *
  * Pure: no clock, no I/O. */
 #pragma once
 
@@ -24,11 +26,13 @@ typedef struct cx_retention_backup {
     int64_t created_ms;
     int64_t day, month; /* of created_ms by the local calendar: counted from 1970 */
     bool is_partial;    /* it lacks files that could not be backed up */
+    bool is_interim;    /* a timer has made it between the full hours */
 } cx_retention_backup;
 
 typedef struct cx_retention_policy {
     int64_t keep_full_ms;
     int64_t keep_incremental_ms;
+    int64_t keep_interim_ms;                      /* 0: as long as other incremental ones */
     int64_t last, daily, weekly, monthly, yearly; /* so many, beside those that are young enough */
 } cx_retention_policy;
 

@@ -18,6 +18,8 @@ enum {
     LANE_BYTES = 1536 * 1024, /* a little more than a pack */
 };
 
+static _Atomic int64_t requests;
+
 struct cx_dest {
     const cx_dest_kind *kind;
     void *self;
@@ -233,6 +235,7 @@ static bool put_object(cx_dest *dest, const char *key, cx_bytes bytes, cx_put ho
     if (!cx_storage_allow_change(err))
         return false;
     dest->is_writer = true;
+    requests++;
     if (!name_failure(dest, dest->kind->put(dest->self, key, bytes, how, err), err))
         return err->code == CX_IO &&
                cx_hint(err, "if the quota or the disk is full: sudo caxton backup prune --grace 0s "
@@ -266,6 +269,7 @@ bool cx_dest_get(cx_dest *dest, const char *key, size_t size_max, cx_buffer *byt
     const size_t before = bytes->size;
     const int64_t began_ms = cx_now_ms();
 
+    requests++;
     if (!name_failure(dest, dest->kind->get(dest->self, key, size_max, bytes, err), err) ||
         !keep_pace(dest, &dest->download, bytes->size - before, err))
         return false;
@@ -276,6 +280,7 @@ bool cx_dest_get(cx_dest *dest, const char *key, size_t size_max, cx_buffer *byt
 
 bool cx_dest_stat(cx_dest *dest, const char *key, cx_object *object, cx_err *err)
 {
+    requests++;
     return name_failure(dest, dest->kind->stat(dest->self, key, object, err), err);
 }
 
@@ -335,6 +340,7 @@ bool cx_dest_remove_all(cx_dest *dest, const cx_list *keys, cx_err *err)
 
 bool cx_dest_list(cx_dest *dest, const char *prefix, cx_object_each *each, void *arg, cx_err *err)
 {
+    requests++;
     return end_listing(dest, dest->kind->list(dest->self, prefix, each, arg, err), err);
 }
 
@@ -348,6 +354,11 @@ bool cx_dest_sweep(cx_dest *dest, const char *prefix, int64_t before_ms, cx_err 
     return name_failure(
         dest, cx_storage_allow_change(err) && dest->kind->sweep(dest->self, prefix, before_ms, err),
         err);
+}
+
+int64_t cx_dest_count_requests(void)
+{
+    return requests;
 }
 
 bool cx_dest_now(cx_dest *dest, int64_t *wall_ms, cx_err *err)

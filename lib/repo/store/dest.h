@@ -104,6 +104,8 @@ CX_MUST_CHECK bool cx_dest_folders(cx_dest *dest, const char *prefix, cx_list *n
 /* Removes unfinished objects below the prefix that are from before this time of the storage's clock. No writer from before then
  * may be alive. */
 CX_MUST_CHECK bool cx_dest_sweep(cx_dest *dest, const char *prefix, int64_t before_ms, cx_err *err);
+/* How often this process has stored, read, looked for or listed objects. A long listing counts once. */
+int64_t cx_dest_count_requests(void);
 /* Reads the storage's own time. A folder or an SFTP server tells it only by a fresh file. So there, a caller that has tried no
  * put gets the time of this host, and so does one whose file is refused. */
 CX_MUST_CHECK bool cx_dest_now(cx_dest *dest, int64_t *wall_ms, cx_err *err);

@@ -81,22 +81,26 @@ static void open_targets(struct create *create)
     CX_AUTO(cx_free)
     char *owner = cx_format("%s%s%s", repo->node_id, repo->name != NULL ? "-" : "",
                             repo->name != NULL ? repo->name : "");
-    uint16_t random;
+    uint16_t random = 0;
 
-    cx_random(&random, sizeof random);
+    while (random == 0 && !spec->is_interim)
+        cx_random(&random, sizeof random);
     created->created_ms = cx_wall_ms();
     created->id = cx_backup_id(created->created_ms, owner, spec->type, random);
-    cx_targets_open(&create->targets, &(cx_targets_spec){.repos = spec->repos,
-                                                         .repo_count = spec->repo_count,
-                                                         .id = created->id,
-                                                         .sign_key = spec->sign_key,
-                                                         .cache_dir = create->cache_dir,
-                                                         .upkeep_dir = spec->upkeep_dir,
-                                                         .replaced = spec->replaced,
-                                                         .reason = spec->reason,
-                                                         .is_full = create->is_full,
-                                                         .allow_missing = spec->allow_missing,
-                                                         .dry_run = spec->dry_run});
+    cx_targets_open(
+        &create->targets,
+        &(cx_targets_spec){.repos = spec->repos,
+                           .repo_count = spec->repo_count,
+                           .id = created->id,
+                           .sign_key = spec->sign_key,
+                           .cache_dir = create->cache_dir,
+                           .upkeep_dir = spec->upkeep_dir,
+                           .replaced = spec->replaced,
+                           .reason = spec->reason,
+                           .is_full = create->is_full,
+                           .merges = create->is_full || (spec->is_frequent && !spec->is_interim),
+                           .allow_missing = spec->allow_missing,
+                           .dry_run = spec->dry_run});
     for (size_t i = 0; create->has_parent && created->parent == NULL && i < create->targets.count;
          i++)
         if (!create->targets.items[i].failed && create->targets.items[i].previous != NULL)
@@ -222,6 +226,8 @@ static cx_manifest *make_manifest(const struct create *create, const cx_target *
         .node_id = cx_strdup(target->repo->node_id),
         .version = cx_strdup(create->spec->version),
         .sealed_paths = cx_strdup(create->spec->sealed_paths),
+        .is_interim = create->spec->is_interim,
+        .followed_by = cx_strdup(create->spec->followed_by),
         .created_ms = created->created_ms,
         .files = created->files,
         .bytes = created->bytes,
@@ -319,6 +325,7 @@ static void close_create(struct create *create)
         cx_walk_free(&create->parts[i].walk);
         cx_map_close(&create->parts[i].remounted);
         cx_create_forget_plain(&create->parts[i]);
+        cx_create_forget_early(&create->parts[i]);
         cx_list_free(&create->parts[i].unmounted);
         cx_buffer_free(&create->parts[i].lists);
     }

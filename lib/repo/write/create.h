@@ -78,6 +78,11 @@ typedef struct cx_create_spec {
     bool allow_missing;
     /* For timers: of the files that surely are unchanged, even a full backup reads only a share (repo/write/reread.h). */
     bool reads_share;
+    /* Of a timer that runs every few minutes: SQLite databases are captured before the walk, and a backup that is no interim one
+     * merges small indexes. */
+    bool is_frequent;
+    bool is_interim;         /* as in cx_manifest, */
+    const char *followed_by; /* and so is this */
     bool dry_run;
 } cx_create_spec;
 

@@ -17,6 +17,7 @@ struct part {
     cx_list unmounted; /* those that have lost their files too */
     cx_buffer lists;   /* for the manifest */
     cx_map *plain;     /* by the path of a database that got no snapshot: why not; owns the texts */
+    cx_map *early;     /* by path: the databases as they were before the walk; owns the records */
     bool is_walked;
 };
 
@@ -64,12 +65,22 @@ CX_MUST_CHECK bool cx_create_count_bytes(struct create *create, int64_t bytes, c
 /* Captures a file that is a database; leaves others alone. */
 CX_MUST_CHECK bool cx_create_snapshot(struct create *create, const struct part *part,
                                       cx_record *item, cx_err *err);
+/* Makes the snapshot of the entry, which is `name` in this open directory. */
+CX_MUST_CHECK bool cx_create_copy_database(const struct part *part, const cx_walk_entry *entry,
+                                           int folder, const char *name, const char *copy,
+                                           cx_err *err);
 /* After an entry was read; `walked` is how the walk saw it. A database without a snapshot counts as missing if it or one of its
  * journals has changed since. */
 void cx_create_check_plain(struct create *create, const struct part *part, cx_record *item,
                            const cx_file_identity *walked);
 void cx_create_forget_plain(struct part *part);
 char *cx_create_snapshot_path(const struct create *create, uint32_t number); /* caller owns */
+
+/* ---- create_early.c */
+
+/* Fills part->early with the databases that the last backup had. One that has changed gets a snapshot, or is left to the walk. */
+void cx_create_capture_early(struct create *create, struct part *part);
+void cx_create_forget_early(struct part *part);
 
 /* ---- create_slice.c */
 

@@ -48,8 +48,8 @@ static void save_plain(struct create *create, const struct part *part, cx_record
 }
 
 /* Root lets the user who can write a database parse it. An owner who can't reach the file in root's own directory is no such user. */
-static bool take_snapshot(const struct part *part, const cx_walk_entry *entry, int folder,
-                          const char *name, const char *copy, cx_err *err)
+bool cx_create_copy_database(const struct part *part, const cx_walk_entry *entry, int folder,
+                             const char *name, const char *copy, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_beneath_path(folder, name);
     const cx_user *reader = part->component->roots[entry->root].reader;
@@ -88,7 +88,7 @@ bool cx_create_snapshot(struct create *create, const struct part *part, cx_recor
         return true;
     path = cx_beneath_path(folder, name);
     copy = cx_create_snapshot_path(create, ++create->snapshots);
-    if (!take_snapshot(part, &item->entry, folder, name, copy, err)) {
+    if (!cx_create_copy_database(part, &item->entry, folder, name, copy, err)) {
         CX_AUTO(cx_free) char *known_as = cx_walk_path(part->component->roots, &item->entry);
 
         unlink(copy);

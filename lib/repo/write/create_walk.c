@@ -176,6 +176,23 @@ static void compare_item(struct walking *walking, cx_record *item)
     item->is_known = true;
 }
 
+/* A database counts as it was before the walk. The next backup then sees what has changed since. */
+static void compare_early(struct walking *walking, cx_record *item)
+{
+    const cx_record *early = walking->part->early != NULL && item->entry.kind == CX_TAR_FILE
+                                 ? cx_map_get(walking->part->early, item->entry.path)
+                                 : NULL;
+
+    if (early != NULL)
+        item->entry.identity = early->entry.identity;
+    compare_item(walking, item);
+    if (early == NULL || early->snapshot == 0)
+        return;
+    item->snapshot = early->snapshot;
+    item->content_bytes = early->content_bytes;
+    item->is_database = true;
+}
+
 /* A sparse file can claim more bytes than any disk has. A tree of many users is not refused for that. */
 static bool prepare_file(const struct walking *walking, cx_record *item, cx_err *err)
 {
@@ -191,8 +208,9 @@ static bool prepare_file(const struct walking *walking, cx_record *item, cx_err 
         cx_wrap(err, "with %.200s", item->entry.path);
         return is_shared && cx_create_leave_out(walking->create, walking->part, item, err);
     }
-    return item->is_known || item->stream != 0 ||
-           (walking->part->component->is_foreign && !item->entry.is_database) ||
+    return item->is_known || item->stream != 0 || item->snapshot != 0 ||
+           (walking->part->component->is_foreign && !item->entry.is_database &&
+            !walking->create->spec->is_frequent) ||
            cx_create_snapshot(walking->create, walking->part, item, err) ||
            cx_create_leave_out(walking->create, walking->part, item, err);
 }
@@ -218,7 +236,7 @@ static bool add_item(struct walking *walking, const cx_walk_entry *entry, uint32
     if (cx_walk_type(entry->kind) == S_IFREG)
         note_file(walking, entry->path);
     part->files += entry->kind == CX_TAR_FILE;
-    compare_item(walking, &item);
+    compare_early(walking, &item);
     if (entry->kind == CX_TAR_FILE && !prepare_file(walking, &item, err))
         return false;
     cx_records_add(walking->create->found, part->component->name, &item);
@@ -281,6 +299,8 @@ bool cx_create_walk_part(struct create *create, struct part *part, cx_err *err)
     CX_AUTO(free_walking) struct walking walking = {create, part, .filled = cx_map_open()};
     bool is_walked;
 
+    if (component->is_foreign && create->spec->is_frequent)
+        cx_create_capture_early(create, part);
     list_closed_folders(&walking);
     part->is_walked = true;
     part->remounted = cx_map_open();

@@ -77,19 +77,23 @@ static bool check_history(const cx_target *target, const cx_stored_backups *stor
                         "confirm, or sudo caxton backup create --allow-missing");
 }
 
-static bool learn_backups(cx_target *target, const cx_stored_backups *stored,
-                          const cx_minisign_public *key, cx_err *err)
+static bool learn_backups(cx_target *target, const cx_view *view, const cx_minisign_public *key,
+                          cx_err *err)
 {
+    const cx_stored_backups *stored = &view->backups;
+
     if (stored->count >= CX_REPO_BACKUPS_MAX - BACKUPS_SPARE) {
         cx_fail(err, CX_TOO_LARGE, "%s has %zu backups of this node and can't take more",
                 cx_dest_name(target->repo->dest), stored->count);
         return cx_hint(err, "sudo caxton backup prune removes old ones");
     }
-    cx_list_free(&target->state.backups);
+    if (!view->is_recalled)
+        cx_list_free(&target->state.backups);
     for (size_t i = stored->count; i-- > 0;) {
         const cx_stored_backup *backup = &stored->items[i];
 
-        if (backup->is_complete && target->state.backups.count < BACKUPS_REMEMBERED)
+        if (backup->is_complete && !view->is_recalled &&
+            target->state.backups.count < BACKUPS_REMEMBERED)
             cx_list_add(&target->state.backups, backup->id);
         if (!backup->is_complete || !cx_repo_has_name(target->repo, backup) ||
             target->previous != NULL)
@@ -166,10 +170,10 @@ static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
     if (!check_place(target->repo, spec->replaced, err) || !refresh_view(target, view, err) ||
         (!spec->allow_missing && !check_history(target, &view->backups, err)) ||
         (!spec->dry_run && !begin_run(targets, target, view, err)) ||
-        !learn_backups(target, &view->backups, &targets->key, err) ||
+        !learn_backups(target, view, &targets->key, err) ||
         !cx_target_check(targets, target, view, err))
         return false;
-    if (!spec->dry_run)
+    if (!spec->dry_run && !view->is_recalled)
         cx_repo_mend_manifests(target->repo, &view->backups, &targets->key);
     target->began_listed = target->has_listed;
     return true;
@@ -377,7 +381,7 @@ static void find_sparse(cx_target *target, size_t component_count)
 static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_targets_spec *spec,
                           cx_err *err)
 {
-    if (spec->is_full)
+    if (spec->merges)
         cx_target_merge_indexes(target);
     if (!store_index(target, spec, true, err))
         return false;
@@ -394,7 +398,7 @@ static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_tar
     target->state.last = cx_strdup(manifest->id);
     find_sparse(target, manifest->component_count);
     cx_target_write_state(target);
-    if (target->has_listed || spec->is_full)
+    if (target->has_listed || spec->merges)
         cx_catalog_trim_cache(target->catalog);
     return true;
 }

@@ -52,6 +52,7 @@ typedef struct cx_targets_spec {
     const char *const *replaced; /* folders that a restore replaces: no repository may be in them */
     const char *reason;
     bool is_full;
+    bool merges;        /* small indexes */
     bool allow_missing; /* also where all backups that were there are gone */
     bool dry_run;
 } cx_targets_spec;

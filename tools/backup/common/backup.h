@@ -264,8 +264,10 @@ typedef struct backup_job {
     bool allow_missing;
     bool reads_share; /* as in cx_create_spec */
     int64_t wait_ms;
-    int64_t turn_wait_ms;    /* for the lock of a service that is to be stopped */
-    bool has_new_recipients; /* as a timed run has found */
+    int64_t turn_wait_ms;         /* for the lock of a service that is to be stopped */
+    bool has_new_recipients;      /* as a timed run has found */
+    bool is_frequent, is_interim; /* as in cx_create_spec, */
+    const char *followed_by;      /* and so is this */
 } backup_job;
 
 /* Makes one and returns the document of `create`. What is not the node's gets a name, unless the repositories have one;

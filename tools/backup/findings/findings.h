@@ -58,6 +58,8 @@ void backup_remark_findings(const cx_run *run, const json_t *list);
 /* Compares the backups of all names (NULL: it lists them) with those that the host knows. Notes those that are gone, have come
  * back, or are dated in the future. */
 void backup_note_listing(const cx_run *run, cx_repo *repo, const cx_stored_backups *all);
+/* Whether the storage has the id of each backup that the host knows. That takes a tenth of a listing's bytes. Notes nothing. */
+bool backup_has_known_ids(const cx_run *run, cx_repo *repo);
 /* Notes the loss for which a backup was refused, if the record lacks it: an earlier release has made these backups. */
 void backup_note_missed(const cx_run *run, cx_repo *repo);
 /* Sets repo->is_expected before a backup. allow_missing confirms the loss of all backups. */

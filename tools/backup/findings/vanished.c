@@ -37,7 +37,9 @@ static void add_expired(const json_t *entry, const char *name, const cx_retentio
     const char *id;
 
     json_object_foreach (known, id, each) {
-        cx_retention_backup backup = {.is_full = cx_backup_is_full(id), .is_good = true};
+        cx_retention_backup backup = {.is_full = cx_backup_is_full(id),
+                                      .is_interim = cx_backup_is_interim(id),
+                                      .is_good = true};
 
         if (strcmp(json_string_value(each), name) != 0 ||
             !cx_backup_id_time(id, &backup.created_ms) || backup.created_ms > wall_ms)
@@ -230,6 +232,29 @@ void backup_note_listing(const cx_run *run, cx_repo *repo, const cx_stored_backu
         return;
     if (note_listing(run, repo, all ?: &listed) && !backup_look_for_harm(run, repo, &err))
         cx_remark(run, "%s", err.message); /* the next listing tries again */
+}
+
+static json_t *copy_known(const cx_run *run, const cx_repo *repo)
+{
+    CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(run, repo, false);
+
+    return json_object_get(entry.json, "is_suspect") == NULL
+               ? json_copy(json_object_get(entry.json, "known"))
+               : NULL;
+}
+
+bool backup_has_known_ids(const cx_run *run, cx_repo *repo)
+{
+    CX_AUTO(cx_json_free) json_t *absent = copy_known(run, repo);
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "v2/backups/");
+    CX_AUTO(cx_list_free) cx_list ids = {0};
+    cx_err ignored; /* the listing then meets it */
+
+    if (absent == NULL || !cx_dest_folders(repo->dest, prefix, &ids, &ignored))
+        return false;
+    for (size_t i = 0; i < ids.count; i++)
+        json_object_del(absent, ids.items[i]);
+    return json_object_size(absent) == 0;
 }
 
 void backup_note_missed(const cx_run *run, cx_repo *repo)

@@ -14,6 +14,7 @@
 #include "policy/policy.h"
 #include "repo/files/beneath.h"
 #include "repo/write/create.h"
+#include "rest_memo.h"
 #include "rest_packages.h"
 #include "service/notes.h"
 #include "service/old_copies.h"
@@ -217,7 +218,9 @@ static bool awaits_first_stop(const cx_config *config, const json_t *service)
     return json_array_size(stop) > 0 && cx_json_time_or_zero(note, "last_success_at") == 0;
 }
 
-static bool leave_out_services(const cx_config *config, backup_rest *rest, cx_err *err)
+/* Adds `dumped` to the facts, unless they are remembered ones. */
+static bool leave_out_services(const cx_config *config, backup_rest *rest, json_t *facts,
+                               cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *services = NULL;
     json_t *each;
@@ -236,7 +239,9 @@ static bool leave_out_services(const cx_config *config, backup_rest *rest, cx_er
                                 !awaits_first_stop(config, each));
     }
     json_object_set_new(rest->note, "services", list_names(services));
-    json_object_set_new(rest->note, "dumped", backup_list_dumped(config, services));
+    if (json_object_get(facts, "dumped") == NULL)
+        json_object_set_new(facts, "dumped", backup_list_dumped(config, services));
+    json_object_set_new(rest->note, "dumped", json_deep_copy(json_object_get(facts, "dumped")));
     json_array_foreach (json_object_get(rest->note, "dumped"), at, each)
         if (!json_is_true(json_object_get(each, "keeps_files")) &&
             !leave_out(rest, cx_json_text_or_empty(each, "path"),
@@ -399,6 +404,10 @@ bool backup_rest_open(const backup_rest_spec *spec, backup_rest *rest, cx_err *e
 {
     CX_AUTO(cx_free) char *cache = cx_note_path(spec->config, CX_SERVICE_REST, ".cache");
     CX_AUTO(cx_free) char *proofs = cx_path_join(cache, "proofs-1");
+    CX_AUTO(cx_free) char *stamp = spec->is_remembered ? backup_memo_stamp(spec->config) : NULL;
+    CX_AUTO(cx_json_free)
+    json_t *facts = spec->is_interim ? backup_memo_read(cache, stamp, &rest->packaged) : NULL;
+    const bool is_recalled = facts != NULL;
 
     rest->left_out = cx_map_open();
     rest->root = (cx_walk_root){.path = "/",
@@ -408,9 +417,11 @@ bool backup_rest_open(const backup_rest_spec *spec, backup_rest *rest, cx_err *e
                                 .leaves_out_arg = rest,
                                 .every_kind = true,
                                 .owner_max = owner_max};
-    if (!read_facts(spec, cache, &rest->note, err) ||
-        !cx_exclude_describe(&rest->exclude, spec->backup, err) ||
-        !leave_out_services(spec->config, rest, err))
+    if (!is_recalled && !read_facts(spec, cache, &facts, err))
+        return false;
+    rest->note = json_deep_copy(facts);
+    if (!cx_exclude_describe(&rest->exclude, spec->backup, err) ||
+        !leave_out_services(spec->config, rest, facts, err))
         return false;
     rest->exclude.doubts_tags = true;
     leave_out_system(rest);
@@ -419,10 +430,14 @@ bool backup_rest_open(const backup_rest_spec *spec, backup_rest *rest, cx_err *e
         return false;
     compare_disks(spec, rest);
     complete_note(rest);
-    rest->packaged = cx_packaged_read("/var/lib/dpkg");
-    json_object_set_new(
-        rest->note, "changed",
-        backup_mark_packaged(&rest->packaged, json_object_get(rest->note, "sourceless"), proofs));
+    if (!is_recalled) {
+        rest->packaged = cx_packaged_read("/var/lib/dpkg");
+        json_object_set_new(
+            facts, "changed",
+            backup_mark_packaged(&rest->packaged, json_object_get(facts, "sourceless"), proofs));
+        backup_memo_write(cache, stamp, facts, &rest->packaged);
+    }
+    json_object_set(rest->note, "changed", json_object_get(facts, "changed"));
     return true;
 }
 

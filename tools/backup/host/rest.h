@@ -23,6 +23,8 @@ typedef struct backup_rest_spec {
     const json_t *backup; /* of the description; NULL: there is none yet */
     bool only_looks;      /* no image is saved */
     bool forgets_disks;   /* those that have gone are no lack */
+    bool is_remembered;   /* for the interim backups that follow */
+    bool is_interim; /* what is remembered stands in for a new look, unless the host has changed */
 } backup_rest_spec;
 
 /* Looks at the host. The first time, that reads all files of its packages. */

@@ -108,6 +108,8 @@ static json_t *describe_backup(struct path_finder *finder, cx_repo *repo,
                   cx_json_time(manifest->created_ms), "files", (json_int_t)manifest->files, "bytes",
                   (json_int_t)manifest->bytes, "missing_count", (json_int_t)manifest->missing);
     json_object_update(json, more);
+    if (manifest->is_interim)
+        json_object_set_new(json, "interim", json_true());
     json_object_set_new(json, "paths", find_paths(finder, repo, stored->name, manifest));
     return json;
 }

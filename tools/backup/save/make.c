@@ -10,6 +10,7 @@
 #include "backup/common/backup.h"
 #include "backup/findings/findings.h"
 #include "backup/host/rest.h"
+#include "backup/host/rest_memo.h"
 #include "backup/host/unsaved.h"
 #include "backup/services/pause.h"
 #include "base/io.h"
@@ -557,16 +558,39 @@ static json_t *left_out_to_json(const cx_config *config, const struct layout *la
     return all.left_out;
 }
 
+/* An interim backup keeps the needs that were last found, unless the host has changed since. Returns their file; caller owns. */
+static char *find_needs(const cx_run *run, const cx_config *config, const backup_job *job)
+{
+    static const char suffix[] = ".needs-stamp.json";
+    const char *name = cx_json_text_or_empty(job->content->service, "service");
+    CX_AUTO(cx_free) char *stamp = job->is_frequent ? backup_memo_stamp(config) : NULL;
+    CX_AUTO(cx_json_free) json_t *earlier = cx_note_read(config, name, suffix), *note = NULL;
+    char *path;
+    cx_err ignored; /* the next backup then asks again */
+
+    if (stamp != NULL && job->is_interim && cx_json_has_text(earlier, "stamp", stamp))
+        return cx_strdup(json_string_value(json_object_get(earlier, "path")));
+    path = backup_write_needs(run, config, job->content->service);
+    note = json_pack("{s:i, s:s, s:s?}", "format", 1, "stamp", stamp ?: "", "path", path);
+    if (stamp != NULL && !json_equal(note, earlier))
+        (void)!cx_note_write(config, name, suffix, note, false, &ignored);
+    return path;
+}
+
 /* Notes what a recovery must know beside the service's files. */
 static bool note_needs(const cx_run *run, const cx_config *config, const backup_job *job,
                        struct layout *layout, cx_err *err)
 {
     const json_t *service = job->content->service;
-    const backup_rest_spec spec = {config, json_object_get(service, "backup"), run->dry_run,
-                                   job->allow_missing && !run->dry_run};
+    const backup_rest_spec spec = {config,
+                                   json_object_get(service, "backup"),
+                                   run->dry_run,
+                                   job->allow_missing && !run->dry_run,
+                                   job->is_frequent && !run->dry_run,
+                                   job->is_interim};
 
     if (!cx_service_is_rest(service)) {
-        layout->needs = run->dry_run ? NULL : backup_write_needs(run, config, service);
+        layout->needs = run->dry_run ? NULL : find_needs(run, config, job);
         return true;
     }
     return backup_rest_open(&spec, &layout->rest, err) &&
@@ -631,6 +655,9 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         .progress = job->progress,
         .lock_wait_ms = job->wait_ms,
         .reads_share = job->reads_share,
+        .is_frequent = job->is_frequent,
+        .is_interim = job->is_interim,
+        .followed_by = job->followed_by,
         .allow_missing = job->allow_missing,
         .dry_run = run->dry_run,
     };

@@ -230,6 +230,34 @@ static int64_t rank_backup(const cx_stored_backup *backup, const cx_manifest *ma
     return backup->created_ms;
 }
 
+enum { RUN_GAP_MAX_MS = 65 * 60 * 1000 };
+
+/* The files that the rows of a dump name are saved later in its run. If that run was cut off, the dump ranks behind that of the run
+ * before, unless that one was cut off too, or is over an hour older. Returns the rank. */
+static int64_t rank_dump(const struct survey *survey, const cx_stored_backups *stored, size_t at,
+                         const char *followed_by, int64_t rank)
+{
+    bool has_earlier_files = false;
+
+    for (size_t i = stored->count; i-- > 0;) {
+        const cx_stored_backup *other = &stored->items[i];
+
+        if (!other->is_complete || other->is_removed ||
+            (survey->spec->at_ms != 0 && other->created_ms > survey->spec->at_ms))
+            continue;
+        if (cx_stored_has_name(other, followed_by) &&
+            other->created_ms >= stored->items[at].created_ms)
+            return rank;
+        has_earlier_files |= cx_stored_has_name(other, followed_by);
+        if (i < at && cx_stored_has_name(other, stored->items[at].name))
+            return has_earlier_files &&
+                           stored->items[at].created_ms - other->created_ms <= RUN_GAP_MAX_MS
+                       ? other->created_ms - 1
+                       : rank;
+    }
+    return rank;
+}
+
 static bool is_better(const struct survey *survey, const json_t *best, int64_t rank, bool opens)
 {
     if (best == NULL)
@@ -287,6 +315,9 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
                      try_to_open(survey, repo, manifest, &why);
         int64_t rank = rank_backup(backup, manifest);
 
+        if (opens && manifest->followed_by != NULL && !backup->is_future &&
+            !survey->spec->only_newest)
+            rank = rank_dump(survey, &stored, i, manifest->followed_by, rank);
         if (!opens && (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT || cx_interrupted())) {
             survey_note_unreachable(survey, dest, &why);
             return true;

@@ -12,6 +12,7 @@
 #include "repo/view.h"
 #include "run_private.h"
 #include "schedule/backup_schedule.h"
+#include "schedule/calendar.h"
 #include "service/notes.h"
 #include "service/service.h"
 
@@ -20,6 +21,10 @@ enum { WAIT_MS = 10 * 60 * 1000 };
 static void close_session(struct session *session)
 {
     for (size_t i = 0; i < session->count; i++) {
+        cx_repo *repo = session->destinations[i].repo;
+
+        if (session->pace->turn == TURN_BETWEEN && repo != NULL && !session->destinations[i].failed)
+            session->connections[repo->view - session->views] = CX_TAKE(repo->dest);
         cx_repo_close(&session->destinations[i].repo);
         cx_json_free(&session->destinations[i].result);
     }
@@ -37,14 +42,80 @@ static void fail_destination(struct destination *destination, const cx_err *err)
 
 /* ---- the schedule */
 
+static json_t *find_schedule(const struct session *session, const json_t *service)
+{
+    return cx_backup_schedule_of(json_object_get(session->backup, "schedule"), service);
+}
+
+/* service: NULL or null for the node. */
+static bool is_frequent(const struct session *session, const json_t *service)
+{
+    CX_AUTO(cx_json_free) json_t *schedule = find_schedule(session, service);
+
+    return cx_backup_interval_minutes(schedule) > 0;
+}
+
+/* The newest backup of the name that this host knows there, unless it has a fault. Caller owns. */
+static char *recall_newest(const struct session *session, const cx_repo *repo)
+{
+    CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(session->run, repo, false);
+    const char *id = cx_json_text_or_empty(json_object_get(entry.json, "newest"), repo->name ?: "");
+
+    return id[0] != '\0' && cx_findings_fault(entry.json, id) == NULL ? cx_strdup(id) : NULL;
+}
+
+/* A directory is listed for nothing. */
+static bool may_skip_listing(const struct session *session, cx_repo *repo)
+{
+    if (session->pace->turn == TURN_BETWEEN)
+        return true;
+    if (!session->pace->lists_briefly || session->repairs != NULL ||
+        cx_dest_folder(repo->dest) != NULL ||
+        (repo->view->listed_ms != 0 && !repo->view->is_recalled))
+        return false;
+    repo->view->has_known = repo->view->has_known || backup_has_known_ids(session->run, repo);
+    return repo->view->has_known;
+}
+
+/* Finds what is due by the newest backup that the host remembers. False: it takes a listing. The first backup of an hour is no
+ * interim one. */
+static bool find_due_unlisted(struct session *session, struct destination *destination,
+                              const json_t *schedule)
+{
+    CX_AUTO(cx_free) char *id = recall_newest(session, destination->repo);
+    const bool is_between = session->pace->turn == TURN_BETWEEN;
+    const int64_t now_ms = cx_wall_ms();
+    const json_t *incremental = json_object_get(schedule, "incremental_backup");
+    int64_t last_ms;
+    cx_err why;
+
+    if (id == NULL || !cx_backup_id_time(id, &last_ms) || last_ms > now_ms ||
+        (is_between && last_ms < cx_calendar_last_due("hourly", NULL, now_ms)) ||
+        backup_is_due(json_object_get(schedule, "full_backup"), last_ms, now_ms))
+        return false;
+    if (!session->option->interim && !backup_is_due(incremental, last_ms, now_ms) &&
+        (is_between || incremental == NULL || !cx_backup_is_interim(id)))
+        return true;
+    if (last_ms / 1000 == now_ms / 1000) /* two interim backups of one second would have one id */
+        usleep((useconds_t)(1000 - now_ms % 1000) * 1000);
+    if (cx_view_recall(destination->repo->view, destination->repo, id, &why))
+        destination->due = "incremental";
+    else if (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT)
+        fail_destination(destination, &why);
+    else
+        return false;
+    destination->is_interim = is_between;
+    return true;
+}
+
 /* Finds which backup the destination needs now. A full backup counts as an incremental one, too.
  * A backup for other recipients than today's does not count. */
 static bool find_due(struct session *session, struct destination *destination, cx_err *err)
 {
     CX_AUTO(cx_json_free)
     json_t *schedule =
-        cx_backup_schedule_of(json_object_get(session->backup, "schedule"),
-                              session->content != NULL ? session->content->service : NULL);
+        find_schedule(session, session->content != NULL ? session->content->service : NULL);
+    json_t *incremental = json_object_get(schedule, "incremental_backup");
     const json_t *full = json_object_get(schedule, "full_backup");
     const cx_age_recipients *recipients = &session->keys->recipients;
     const cx_stored_backups *all = &destination->repo->view->backups;
@@ -55,6 +126,13 @@ static bool find_due(struct session *session, struct destination *destination, c
     const int64_t listed_ms = destination->repo->view->listed_ms;
     cx_minisign_public key;
 
+    if (may_skip_listing(session, destination->repo) &&
+        find_due_unlisted(session, destination, schedule))
+        return true;
+    if (session->option->skips_busy && cx_backup_interval_minutes(schedule) > 0)
+        json_object_set_new(incremental, "frequency", json_string("hourly"));
+    if (destination->repo->view->is_recalled)
+        cx_view_free(destination->repo->view);
     cx_minisign_public_of(session->keys->sign_key, &key);
     if (!cx_view_refresh(destination->repo->view, destination->repo, err))
         return false;
@@ -73,8 +151,8 @@ static bool find_due(struct session *session, struct destination *destination, c
         last_full_ms = newest.last_full->created_ms;
     if (backup_is_due(full, last_full_ms, now_ms))
         destination->due = "full";
-    else if (session->repairs != NULL ||
-             backup_is_due(json_object_get(schedule, "incremental_backup"), last_ms, now_ms))
+    else if (session->repairs != NULL || backup_is_due(incremental, last_ms, now_ms) ||
+             (newest.last != NULL && newest.last->is_interim && incremental != NULL))
         destination->due = "incremental";
     else if (!session->run->dry_run) /* a backup does this too */
         cx_repo_mend_manifests(destination->repo, all, &key);
@@ -121,9 +199,13 @@ static bool open_destinations(struct session *session, cx_err *err)
             fail_destination(destination, &failure);
             continue;
         }
+        destination->repo->view = &session->views[at];
+        if (session->connections[at] != NULL) {
+            cx_dest_close(&destination->repo->dest);
+            destination->repo->dest = CX_TAKE(session->connections[at]);
+        }
         if (!cx_dest_limit(destination->repo->dest, &session->option->limits, json, err))
             return false;
-        destination->repo->view = &session->views[at];
         if (!find_due(session, destination, &failure))
             fail_destination(destination, &failure);
     }
@@ -200,6 +282,13 @@ static void create_backups(struct session *session, const char *type)
     if (list.count == 0)
         return;
     session->type = type;
+    job.is_frequent =
+        is_frequent(session, session->content != NULL ? session->content->service : NULL);
+    job.is_interim = job.is_frequent;
+    for (size_t i = 0; i < list.count; i++)
+        job.is_interim &= chosen[i]->is_interim;
+    if (job.is_frequent && session->content != NULL && session->content->stream_count > 0)
+        job.followed_by = session->last_name;
     if (backup_make(session->run, session->config, &list, session->keys, &job, &document,
                     &failure)) {
         note_created(session, chosen, document);
@@ -260,8 +349,11 @@ static json_t *add_error(const struct session *session, struct outcome *outcome,
 
 static void add_failure(const struct session *session, struct outcome *outcome, const json_t *error)
 {
-    backup_note_service(session->run, session->config, session->name,
-                        backup_failure_of(add_error(session, outcome, error)), session->content);
+    const char *failure = backup_failure_of(add_error(session, outcome, error));
+
+    if (!backup_pace_is_silent(session->pace))
+        backup_note_service(session->run, session->config, session->name, failure,
+                            session->content);
 }
 
 /* When nothing was due and nothing failed, the note stays as it is. */
@@ -271,7 +363,7 @@ static void note_session(const struct session *session)
 
     for (size_t i = 0; i < session->count && failure == NULL; i++)
         failure = backup_failure_of(session->destinations[i].result);
-    if (failure != NULL || session->changed)
+    if (failure != NULL ? !backup_pace_is_silent(session->pace) : session->changed)
         backup_note_service(session->run, session->config, session->name, failure,
                             session->content);
 }
@@ -332,7 +424,8 @@ static bool run_name(const struct session *like, json_t *service, json_t *busy,
     CX_AUTO(cx_fd_close) int lock_fd = -1;
 
     session.name = json_string_value(json_object_get(service, "service"));
-    if (!is_wanted(&session, outcome))
+    if ((!backup_pace_takes_all(like->pace) && !is_frequent(like, service)) ||
+        !is_wanted(&session, outcome))
         return true;
     if (!backup_lock_name(&session, busy != NULL ? 0 : WAIT_MS, &lock_fd, err)) {
         CX_AUTO(cx_json_free) json_t *described = cx_err_to_json(err);
@@ -350,7 +443,20 @@ static bool run_name(const struct session *like, json_t *service, json_t *busy,
                                 : run_session(&session, outcome, err);
 }
 
-static bool run_names(const struct session *like, struct outcome *outcome, cx_err *err)
+static const char *find_last_name(const struct session *like, const json_t *services)
+{
+    for (size_t i = json_array_size(services); i-- > 0;) {
+        const json_t *service = json_array_get(services, i);
+        const json_t *backup = json_object_get(service, "backup");
+
+        if (json_object_size(json_object_get(backup, "streams")) == 0 &&
+            json_array_size(json_object_get(backup, "paths")) > 0 && is_frequent(like, service))
+            return cx_json_text_or_empty(service, "service");
+    }
+    return NULL;
+}
+
+static bool run_names(struct session *like, struct outcome *outcome, cx_err *err)
 {
     const struct run_options *option = like->option;
     CX_AUTO(cx_json_free) json_t *services = NULL, *busy = json_array();
@@ -362,6 +468,7 @@ static bool run_names(const struct session *like, struct outcome *outcome, cx_er
         (!option->no_services && (geteuid() == 0 || option->services) &&
          !backup_load_services(like->config, &services, err)))
         return false;
+    like->last_name = find_last_name(like, services);
     json_array_foreach (services, at, service)
         if (backup_is_described(service) && !run_name(like, service, busy, outcome, err))
             return false;
@@ -374,12 +481,16 @@ static bool run_names(const struct session *like, struct outcome *outcome, cx_er
 bool backup_run_sessions(struct session like, struct outcome *outcome, cx_err *err)
 {
     cx_view views[DESTINATIONS_MAX] = {0};
+    cx_dest *connections[DESTINATIONS_MAX] = {0};
     bool is_done;
 
+    like.connections = connections;
     like.views = views;
     is_done = run_names(&like, outcome, err);
-    for (size_t i = 0; i < DESTINATIONS_MAX; i++)
+    for (size_t i = 0; i < DESTINATIONS_MAX; i++) {
         cx_view_free(&views[i]);
+        cx_dest_close(&connections[i]);
+    }
     return is_done;
 }
 

@@ -48,7 +48,7 @@ bool backup_lock_name(const struct session *session, int64_t wait_ms, int *fd, c
     return cx_wrap(err, "a backup of %s is under way", session->name ?: "the node");
 }
 
-struct turn {
+struct place {
     json_t *service;
     int rank;              /* dumps, files, the rest of the host */
     struct timespec tried; /* taking a lock writes to its file */
@@ -57,7 +57,7 @@ struct turn {
 
 static int compare_turns(const void *a, const void *b)
 {
-    const struct turn *left = a, *right = b;
+    const struct place *left = a, *right = b;
 
     if (left->rank != right->rank)
         return left->rank - right->rank;
@@ -77,7 +77,7 @@ bool backup_load_services(const cx_config *config, json_t **services, cx_err *er
     if (!cx_services_load(config, &all, err))
         return false;
 
-    CX_AUTO(cx_free) struct turn *turns = cx_alloc(json_array_size(all) + 1, sizeof *turns);
+    CX_AUTO(cx_free) struct place *turns = cx_alloc(json_array_size(all) + 1, sizeof *turns);
 
     json_array_foreach (all, at, service) {
         CX_AUTO(cx_free) char *path = lock_path(config, cx_json_text_or_empty(service, "service"));
@@ -86,8 +86,8 @@ bool backup_load_services(const cx_config *config, json_t **services, cx_err *er
 
         (void)stat(path, &lock);
         turns[at] =
-            (struct turn){service, (json_object_size(streams) == 0) + cx_service_is_rest(service),
-                          lock.st_mtim, at};
+            (struct place){service, (json_object_size(streams) == 0) + cx_service_is_rest(service),
+                           lock.st_mtim, at};
     }
     qsort(turns, json_array_size(all), sizeof *turns, compare_turns);
     *services = json_array();

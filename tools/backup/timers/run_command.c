@@ -27,6 +27,9 @@ static const cx_option options[] = {
     {"skip-busy", CX_FLAG(struct run_options, skips_busy), NULL, NULL,
      "don't wait for a backup that another run is making; a run that lasts starts such a one every "
      "ten minutes"},
+    {"interim", CX_FLAG(struct run_options, interim), NULL, NULL,
+     "if the policy has backups every few minutes: make those of the next run between the full "
+     "hours now"},
     CX_DEST_UPLOAD_OPTION(struct run_options, limits),
     CX_DEST_DOWNLOAD_OPTION(struct run_options, limits),
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "none",
@@ -73,6 +76,40 @@ static void store_records(const struct session *session)
     backup_store_records(session->run, session->config, &dests);
 }
 
+/* Between the full hours, the records, the upkeep and the search for unsaved data wait. */
+static bool take_turn(const struct session *session, struct outcome *outcome, cx_err *err)
+{
+    const enum turn turn = session->pace->turn;
+    const bool takes_all = backup_pace_takes_all(session->pace);
+
+    if (turn == TURN_REST) {
+        cx_remark(session->run, "no backup is made now: the last run is still at work, or the host "
+                                "rests ten times as long as that took");
+        outcome->ok = !session->pace->is_failing;
+        return true;
+    }
+    if (takes_all)
+        store_records(session);
+    if (!session->option->only_upkeep && !backup_run_sessions(*session, outcome, err))
+        return false;
+    for (size_t i = 0;
+         takes_all && i < json_array_size(json_object_get(session->backup, "destinations")); i++)
+        if (!backup_run_upkeep(session, i, outcome, err))
+            return false;
+    if (turn == TURN_HOUR)
+        backup_note_unsaved(session->run, session->config);
+    backup_pace_note(session->pace, session->run, outcome);
+    return true;
+}
+
+/* The history has a row for each hour, and one for the run that has made up for a failure. */
+static bool is_for_history(const struct session *session, const struct outcome *outcome)
+{
+    if (session->pace->turn == TURN_HOUR)
+        return !session->option->only_upkeep && (outcome->changed || !outcome->ok);
+    return session->pace->is_failing && outcome->ok;
+}
+
 static bool follow_policy(cx_run *run, const struct run_options *option, const cx_config *config,
                           cx_err *err)
 {
@@ -95,12 +132,16 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
         return false;
     session.config = config;
     session.backup = json_object_get(policy, "backup");
-    store_records(&session);
-    if (!option->only_upkeep && !backup_run_sessions(session, &outcome, err))
+
+    CX_AUTO(backup_pace_close) backup_pace pace = backup_pace_open(&session);
+
+    session.pace = &pace;
+    if (!take_turn(&session, &outcome, err))
         return false;
-    for (size_t i = 0; i < json_array_size(json_object_get(session.backup, "destinations")); i++)
-        if (!backup_run_upkeep(&session, i, &outcome, err))
-            return false;
+    if (pace.turn != TURN_HOUR) {
+        json_object_set_new(document, "interim", json_true());
+        json_object_set_new(document, "requests", json_integer(cx_dest_count_requests()));
+    }
     json_object_set_new(document, "ok", json_boolean(outcome.ok));
     json_object_set_new(document, "changed", json_boolean(outcome.changed && !run->dry_run));
     if (outcome.type != NULL)
@@ -108,9 +149,8 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     json_object_set_new(document, "policy", cx_json_text(cx_json_text_or_empty(policy, "source")));
     json_object_set_new(document, "duration_seconds",
                         cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
-    run->answer_no = !outcome.ok;
-    backup_note_unsaved(run, config);
-    if (!option->only_upkeep && (outcome.changed || !outcome.ok))
+    run->answer_no = !outcome.ok && !backup_pace_is_silent(&pace);
+    if (is_for_history(&session, &outcome))
         backup_report(run, config, outcome.destinations, outcome.ok);
     return cx_emit(run, document, err);
 }
@@ -172,7 +212,8 @@ const cx_command backup_run = {
         "there. Once a day it then does what caxton backup upkeep does. If a storage location "
         "fails, the others go on, and its old backups are kept. Exit status 1: a storage location "
         "failed, or some files could not be read: these are in `missing`, everything else is "
-        "backed up. Or the upkeep has failed, or has found backups that are `doubtful`.",
+        "backed up. Or the upkeep has failed, or has found backups that are `doubtful`. Between "
+        "the full hours a failure shows only in `ok`, unless the hour's first run has failed too.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

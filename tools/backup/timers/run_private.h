@@ -1,4 +1,4 @@
-/* What run.c, which does the work of the timers, shares with run_command.c and run_beside.c. */
+/* What run.c, which does the work of the timers, shares with run_command.c, run_beside.c and run_pace.c. */
 #pragma once
 
 #include "backup/common/backup.h"
@@ -12,7 +12,7 @@ struct run_options {
     backup_key_options keys;
     int64_t grace_ms;
     const char *progress;
-    bool services, no_services, only_upkeep, skips_busy;
+    bool services, no_services, only_upkeep, skips_busy, interim;
     cx_dest_limits limits;
 };
 
@@ -21,10 +21,28 @@ struct destination {
     const char *name;
     const char *due; /* full, incremental; NULL: nothing */
     json_t *result;
+    bool is_interim; /* the name has a backup of this hour there */
     bool failed;
     bool is_created; /* it has the new backup, */
     bool is_whole;   /* which lacks nothing */
 };
+
+/* What a run is to do, if the policy has backups every few minutes. */
+enum turn {
+    TURN_HOUR, /* all that is due: it is the first of this hour, or the policy has no such backups */
+    TURN_BETWEEN, /* only those backups */
+    TURN_REST,    /* nothing: the last run took too long, or is still at work */
+};
+
+typedef struct backup_pace {
+    enum turn turn;
+    bool is_failing;    /* the first run of this hour has failed, and so has each since */
+    bool lists_briefly; /* the first run of this hour may do with the ids of the backups */
+    int64_t hour_ms;    /* when that one began */
+    char *path;         /* NULL: nothing is noted */
+    char *terms;
+    int lock_fd;
+} backup_pace;
 
 struct session { /* of the node, or of one service */
     cx_run *run;
@@ -34,9 +52,12 @@ struct session { /* of the node, or of one service */
     const json_t *backup; /* of the policy */
     const char *name;     /* of the service; NULL: the node */
     const backup_content *content;
+    const backup_pace *pace;
+    const char *last_name; /* of the service whose files this run saves last; NULL: none */
     struct destination destinations[DESTINATIONS_MAX];
     size_t count;
-    cx_view *views; /* of the destinations, for all sessions */
+    cx_dest **connections; /* to the destinations, which the names of an interim run hand on */
+    cx_view *views;        /* of the destinations, for all sessions */
     /* Only these names are backed up, at this destination, due or not; NULL: what is due. */
     const cx_list *repairs;
     size_t repaired;
@@ -55,6 +76,18 @@ CX_MUST_CHECK bool backup_run_sessions(struct session like, struct outcome *outc
 /* Does the upkeep of the policy's destination number `at`, if that is due. */
 CX_MUST_CHECK bool backup_run_upkeep(const struct session *like, size_t at, struct outcome *outcome,
                                      cx_err *err);
+
+/* ---- run_pace.c */
+
+/* Decides by what the earlier runs of this timer have noted. The caller frees it. */
+backup_pace backup_pace_open(const struct session *like);
+/* Notes a run that has done its work. */
+void backup_pace_note(const backup_pace *pace, const cx_run *run, const struct outcome *outcome);
+void backup_pace_close(backup_pace *pace);
+/* Whether it also does the work of a full hour, or tries that again. */
+bool backup_pace_takes_all(const backup_pace *pace);
+/* Whether a failure is left to the next full hour to report. */
+bool backup_pace_is_silent(const backup_pace *pace);
 
 /* ---- run_beside.c */
 

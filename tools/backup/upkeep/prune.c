@@ -8,12 +8,12 @@
 enum { REMARKS_MAX = 10 };
 
 static const int64_t full_ms = INT64_C(30) * 86400 * 1000,
-                     incremental_ms = INT64_C(7) * 86400 * 1000;
+                     incremental_ms = INT64_C(7) * 86400 * 1000, interim_ms = INT64_C(86400) * 1000;
 
 struct prune_options {
     backup_place place;
     const char *keep_full, *keep_incremental;
-    cx_retention_policy keep; /* by number */
+    cx_retention_policy keep; /* by number, and keep_interim_ms */
     int64_t grace_ms;
     const char *trusted_key, *ca_cert;
     cx_list discard;
@@ -27,6 +27,9 @@ static const cx_option options[] = {
      "of backups"},
     {"keep-incremental", CX_TEXT(struct prune_options, keep_incremental), "DUR", NULL,
      "how long incremental backups are kept; default: 7d, or as above"},
+    {"keep-interim", CX_DURATION(struct prune_options, keep.keep_interim_ms), "DUR", NULL,
+     "how long the backups between the full hours are kept; give 1d or more, or the host reports a "
+     "loss. Default: as other incremental backups"},
     {"keep-last", CX_INT(struct prune_options, keep.last), "N", NULL, "keep the newest N"},
     {"keep-daily", CX_INT(struct prune_options, keep.daily), "N", NULL,
      "keep the newest backup of each of the last N days with backups"},
@@ -112,6 +115,7 @@ cx_retention_policy backup_retention(const json_t *backup)
     return (cx_retention_policy){
         .keep_full_ms = retention_ms(backup, "full_backup", full_ms),
         .keep_incremental_ms = retention_ms(backup, "incremental_backup", incremental_ms),
+        .keep_interim_ms = backup != NULL ? interim_ms : 0,
         .last = cx_json_int_or_zero(keep, "last"),
         .daily = cx_json_int_or_zero(keep, "daily"),
         .weekly = cx_json_int_or_zero(keep, "weekly"),
@@ -126,6 +130,7 @@ cx_retention_policy backup_widen_retention(cx_retention_policy keep)
         keep.keep_full_ms = full_ms;
     if (keep.keep_incremental_ms < incremental_ms)
         keep.keep_incremental_ms = incremental_ms;
+    keep.keep_interim_ms = 0;
     return keep;
 }
 
@@ -218,6 +223,7 @@ static bool choose_retention(const struct prune_options *option, const cx_config
     if (!cx_policy_load("backup", NULL, config, &policy, err))
         return false;
     *keep = backup_widen_retention(backup_retention(json_object_get(policy, "backup")));
+    keep->keep_interim_ms = option->keep.keep_interim_ms;
     return true;
 }
 
