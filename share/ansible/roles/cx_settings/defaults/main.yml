@@ -5,3 +5,5 @@ cx_settings: ""
 cx_backup_destinations: []
 # true: every host also saves all files that no package and no other backup brings back.
 cx_backup_rest_of_host: false
+# 5m, 10m, 15m, 30m or hourly: how often the hosts make incremental backups. Empty: as the policy says.
+cx_backup_every: ""

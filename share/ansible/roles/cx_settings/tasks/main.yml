@@ -21,6 +21,7 @@
           - "{{ cx_settings }}"
           - "{{ cx_settings_destinations | to_json }}"
           - "{{ 'with-rest' if cx_backup_rest_of_host | bool else 'as-it-is' }}"
+          - "{{ cx_backup_every }}"
         config: "{{ cx_config }}"
         stdin: "{{ lookup('cx_archive', cx_settings_found | first) if cx_settings else omit }}"
       register: cx_settings_applied
