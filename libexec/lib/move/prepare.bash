@@ -3,7 +3,7 @@
 #
 # The host gets no configuration and no node. Its progress is $preparation, and the services' descriptions are the planned ones.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2154,SC2034,SC2016,SC2004 # recover/data.bash and journal.bash declare the variables; jq has its own
 
 # ---- before anything is changed
 
@@ -118,7 +118,7 @@ fetch_files_of() {
     if $is_failed; then lack_service "$1"; fi
 }
 
-# fetch_host [FUNCTION]: the packages and files. A service's files need its packages, and may be below a mount that comes with the
+# fetch_host FUNCTION: the packages and files. A service's files need its packages, and may be below a mount that comes with the
 # rest's files. Where an earlier run has seen to both, FUNCTION fetches each service beside the rest.
 fetch_host() {
     local name services=()
@@ -126,7 +126,7 @@ fetch_host() {
     run_step host hold_units
     run_step host install_packages
     if is_step_done "all packages" && ! is_dry_run; then
-        for name in "${services[@]}"; do start_beside "files-$name" "${1-fetch_files_of}" "$name"; done
+        for name in "${services[@]}"; do start_beside "files-$name" "$1" "$name"; done
     fi
     for name in put_files_back restore_mounts restore_login set_up_firewall fetch_images; do
         run_step host "$name"
@@ -145,7 +145,7 @@ fetch_service_files() {
 
 # try_dump NAME
 try_dump() {
-    local reason
+    local reason why
     if [[ $(described "$1" 'any(.backup.streams[]; .load[2] == "--podman")') == true ]]; then
         add_note "The dump of $1 was not tried. It will be loaded by the same container that has made it."
         return
@@ -157,7 +157,7 @@ try_dump() {
         reason=$(<"$scratch/reason")
     else
         reason=$(jq -r 'first(.steps[] | select(.ok | not)) | .detail // .name' "$scratch/drill.json")
-        jq -r '.not_loaded[].reason' "$scratch/drill.json" | while IFS= read -r reason; do add_note "The dump of $1 was not tried: $reason"; done
+        jq -r '.not_loaded[].reason' "$scratch/drill.json" | while IFS= read -r why; do add_note "The dump of $1 was not tried: $why"; done
     fi
     [[ -z $reason ]] || add_missing "dump of $1" "$reason" "give this host what the dump needs; then: $recover_line"
 }
@@ -206,7 +206,7 @@ prepare_move() {
     export CX_CONFIG=$scratch/config.yaml
     run_step prepare save_preparation
     prepare_host
-    fetch_host
+    fetch_host fetch_files_of
     run_step host try_dumps
     report_refusals
     is_dry_run || note_old_address
