@@ -10,6 +10,7 @@ source "${BASH_SOURCE[0]%/*}/ports.bash"
 declare timeout service_config
 
 # lock_host [SECONDS]: allows one bootstrap, recovery or move at a time on this host. It waits so long for another one.
+# shellcheck disable=SC2120 # only a move waits
 lock_host() {
     ! is_dry_run || return 0
     CX_RUNS=$(runs_directory --log-dir "${option[log_dir]:-/var/log/caxton}" --cluster "${option[cluster]}") # there may be no configuration yet

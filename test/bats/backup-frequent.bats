@@ -116,19 +116,21 @@ set_took() {
 }
 
 @test "frequent: each row of a SQLite database has its file, although the walk meets the database last" {
-    local minute writer
+    local minute
     mkdir src/files src/slow
     (cd src/slow && seq 3000 | xargs touch)
     sqlite3 src/zz.db 'CREATE TABLE orders (number)'
     timer 0 14:00
-    for ((number = 0; ; number++)); do
-        echo "$number" >"src/files/$number"
-        echo "INSERT INTO orders VALUES ($number);" || break
-        sleep 0.002
-    done 3>&- | sqlite3 -cmd '.timeout 5000' -cmd 'PRAGMA synchronous=off' src/zz.db >/dev/null 3>&- &
-    writer=$!
+    start_daemon writer /usr/bin/python3 -c 'import itertools, pathlib, sqlite3, time
+database = sqlite3.connect("src/zz.db", isolation_level=None)
+database.execute("PRAGMA synchronous=off")
+for number in itertools.count():
+    pathlib.Path(f"src/files/{number}").write_text("order")
+    database.execute("INSERT INTO orders VALUES (?)", [number])
+    time.sleep(0.002)'
+    wait_until 10 test -e src/files/1
     for minute in 05 10 15; do timer 0 "14:$minute"; done
-    kill "$writer"
+    stop_daemon writer
     cx-restore run --quiet --latest --name shop --repo "$repo" --target restored
     sqlite3 "restored$PWD/src/zz.db" 'SELECT number FROM orders' | sort >rows
     [[ -s rows ]]

@@ -1,7 +1,7 @@
 # recover/command.bash: what the commands `recover` and `move` have in common: options, the order of the node's steps, and the result.
 # They source it after the other files of this directory.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # those files declare and read the variables; jq has its own
+# shellcheck disable=SC2154,SC2034,SC2016,SC2004 # those files declare and read the variables; jq has its own
 
 option+=([kit]="" [passphrase_file]="" [node_id]="" [at]="" [as_of]="" [repo]="" [credentials_file]="" [advertise_addr]="" [bind_addr]=""
     [api_addr]="" [data_dir]="" [cert_dir]="" [log_dir]="" [run_dir]="" [seed]="" [identity]="" [trusted_key]=""

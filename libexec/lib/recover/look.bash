@@ -10,6 +10,7 @@
 # shellcheck source=../variables.bash
 source "${BASH_SOURCE[0]%/*}/../variables.bash"
 declare -a all_repos
+declare preparation
 
 declare kit_dir
 lost="" ca_node="" # of the plan
