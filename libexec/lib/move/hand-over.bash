@@ -110,7 +110,7 @@ has_no_running_job() {
     blocker=$(systemctl list-units --plain --no-legend --type service --state activating | awk '$4 == "start" && $1 !~ /^cx-hand-over/ {print $1}' | name_some)
     [[ -z $blocker ]] || return 1
     blocker="a job of cx"
-    ! is_running || cx-runs wait "${option[node_id]}" --timeout 1s --quiet &>/dev/null
+    if is_running; then cx-runs wait "${option[node_id]}" --timeout 1s --quiet &>/dev/null; fi
 }
 
 # stop_timers: the services still run meanwhile. What cron has started may be a daemon, so it gets only a minute.
@@ -231,7 +231,7 @@ hand_over() {
         print_hand_over
         return
     fi
-    ! has_code || give_up busy "an --undo was interrupted" "finish it first: sudo caxton move --undo"
+    if has_code; then give_up busy "an --undo was interrupted" "finish it first: sudo caxton move --undo"; fi
     if [[ -n $note ]] && ! is_dry_run; then
         say "an earlier hand-over was interrupted, so everything is started again first"
         start_again
