@@ -10,6 +10,7 @@ declare -gA run_elsewhere=(
     ["README.md"]=test/journeys/readme.bats
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
+    ["doc/moving.md"]=test/journeys/move.bats
     ["doc/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats

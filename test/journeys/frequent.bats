@@ -10,7 +10,8 @@ setup_file() {
     begin_servers
     start_hook
     build_parts
-    set_up_watched_server --backup-every 5m
+    set_up_watched_server
+    as_ops "$(block doc/backups.md "Back up more often")" </dev/null &>"$BATS_FILE_TMPDIR/setup.log"
     take_new_host
 }
 

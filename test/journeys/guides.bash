@@ -4,9 +4,9 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # scripts for the machines
 
-# list_guides: prints the names of the guides, in the order of the index.
+# list_guides: prints the names of the guides, in the order of the index. A move needs servers of its own: move.bats types that one.
 list_guides() {
-    sed -nE '/^## Guides/,/^## /s/^\| *\[[^]]*\]\(([^)#]*)\.md.*/\1/p' "$CX_ROOT/doc/README.md"
+    sed -nE '/^## Guides/,/^## /s/^\| *\[[^]]*\]\(([^)#]*)\.md.*/\1/p' "$CX_ROOT/doc/README.md" | grep -vx moving
 }
 
 # list_blocks: prints "HEADING, NUMBER" for each ```sh block of the guide.

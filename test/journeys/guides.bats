@@ -112,6 +112,7 @@ setup_file() {
     begin_guide backups
     typed node-1 "Choose what is saved"
     typed node-1 "Back up now"
+    leave_out "Back up more often" 1 "the other guides count on hourly backups; frequent.bats types it"
     typed node-1 "Keep backups for longer"
     typed node-1 "See what has changed" 1 "s/yesterday/$before/"
     for heading in "Restore a file" "Restore a service"; do
