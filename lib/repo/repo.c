@@ -319,6 +319,8 @@ static int compare_backups(const void *a, const void *b)
         return left->created_ms < right->created_ms ? -1 : 1;
     if (left->arrived_ms != right->arrived_ms)
         return left->arrived_ms < right->arrived_ms ? -1 : 1;
+    if (cx_backup_is_interim(left->id) != cx_backup_is_interim(right->id))
+        return cx_backup_is_interim(left->id) ? -1 : 1;
     return strcmp(left->id, right->id);
 }
 

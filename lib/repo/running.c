@@ -27,7 +27,7 @@ bool cx_running_begin(cx_repo *repo, const char *id, const char *owner, const ch
     CX_AUTO(cx_free) char *key = make_first_key(repo, id);
 
     json_object_set_new(holder, "seen", cx_json_texts(seen));
-    if (!cx_holder_put(repo, key, holder, CX_PUT_REPLACE, err))
+    if (!cx_holder_put(repo, key, holder, CX_PUT_WHOLE, err))
         return false;
     *running = cx_alloc(1, sizeof **running);
     **running = (cx_running){.repo = repo, .id = cx_strdup(id), .renewed_ms = cx_now_ms()};

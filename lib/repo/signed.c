@@ -303,7 +303,8 @@ static bool put_object(cx_repo *repo, const char *id, const char *name, const st
                            : name == text_name ? text_of(copy)
                                                : signature_of(copy);
 
-    return cx_dest_put(repo->dest, key, bytes, CX_PUT_REPLACE, err);
+    return cx_dest_put(repo->dest, key, bytes, name == spare_name ? CX_PUT_REPLACE : CX_PUT_WHOLE,
+                       err);
 }
 
 /* Stores the spare first: wherever the writer is killed, the backup is either signed or not there. */
@@ -311,10 +312,11 @@ static bool put_copies(cx_repo *repo, const char *id, const struct copy *copy, c
 {
     return (copy->format == 1 || put_object(repo, id, spare_name, copy, err)) &&
            put_object(repo, id, text_name, copy, err) &&
-           put_object(repo, id, signature_name, copy, err);
+           put_object(repo, id, signature_name, copy, err) && cx_dest_flush(repo->dest, err);
 }
 
-/* Where arrivals can't order the backups of one second, the next backup must begin in the next second. */
+/* Where arrivals can't order the backups of one second, the next backup must begin in the next second. An interim backup need not
+ * wait for that: it is sorted before the others of its second. */
 static void keep_order(const cx_repo *repo, const char *id)
 {
     int64_t created_ms;
@@ -341,7 +343,8 @@ bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
         return cx_wrap(err, "no restore could read this backup");
     if (!put_copies(repo, manifest->id, &copy, err))
         return false;
-    keep_order(repo, manifest->id);
+    if (!manifest->is_interim)
+        keep_order(repo, manifest->id);
     return true;
 }
 
@@ -381,7 +384,8 @@ bool cx_repo_mend_manifest(cx_repo *repo, const char *id, const cx_minisign_publ
         cx_fail(&flaw->reason, CX_NOT_FOUND, "%s is missing", object);
     return dry_run || (put_object(repo, id, name, &good, err) &&
                        (name != text_name || is_same(signature_of(&good), signature_of(&other)) ||
-                        put_object(repo, id, signature_name, &good, err)));
+                        put_object(repo, id, signature_name, &good, err)) &&
+                       cx_dest_flush(repo->dest, err));
 }
 
 static bool has_equal_copies(cx_repo *repo, const cx_stored_backup *stored)

@@ -32,6 +32,7 @@ typedef enum cx_put {
     CX_PUT_REPLACE,
     CX_PUT_NEW,   /* EXISTS when the key is there */
     CX_PUT_LATER, /* bulk data: like REPLACE, but may wait for the next flush */
+    CX_PUT_WHOLE, /* like LATER, but others see it at once, and no power cut leaves a part of it */
 } cx_put;
 
 /* Bytes a second, as typed; NULL: not given. */

@@ -293,7 +293,7 @@ bool cx_sftp_put_object(void *self, const char *key, cx_bytes bytes, cx_put how,
         return false;
     flush_later(self, path);
     cx_sftp_note_moved(self, bytes.size);
-    return how == CX_PUT_LATER || cx_sftp_flush_objects(self, err);
+    return how == CX_PUT_LATER || how == CX_PUT_WHOLE || cx_sftp_flush_objects(self, err);
 }
 
 static bool remove_step(struct server *server, cx_sftp *sftp, void *key, cx_err *err)
