@@ -116,6 +116,27 @@ heal() {
     cx-backup verify --repo "$repo" --all --identity etc/backup/identity.txt | grep "$id"
 }
 
+@test "with backups every few minutes, an upkeep lists the old versions again only when it finds damage" {
+    local harm hours=24
+    echo "backup: {destinations: [{type: s3, bucket: backups, endpoint: '$endpoint'}],
+        schedule: {full_backup: {frequency: daily}, incremental_backup: {frequency: 5m}}}" >etc/policies/backup.yaml
+    cx-backup run --quiet
+    for harm in : overwrite_keys delete_keys; do
+        "$harm" v2/packs/
+        : >s3/requests
+        rm -f data/.cx-backup/pace-all.json                          # so this is the first run of an hour,
+        cx-backup run --quiet --grace "$((++hours))h" >result || true # and its upkeep is due
+        jq -e '.upkeep[0].due' result
+        if [[ $harm == : ]]; then
+            run -1 grep 'packs/&versions' s3/requests
+        else
+            grep 'packs/&versions' s3/requests
+            assert_regex "$(list_findings)" '"harmed"'
+            cx-backup confirm
+        fi
+    done
+}
+
 @test "history: harm after a discard has a whole time of its own, which comes first" {
     local discarded newest
     discarded=$(save --name shop)

@@ -20,6 +20,8 @@ struct pass {
     cx_list names;   /* that are pruned */
     cx_list damaged; /* names whose newest backup has lost data */
     json_t *result;
+    bool owes_search; /* for harm, in the old versions of the bucket */
+    cx_err search_failure;
 };
 
 static void close_pass(struct pass *pass)
@@ -176,6 +178,32 @@ static bool prune_names(struct pass *pass, cx_err *err)
     return prune_names(pass, err);
 }
 
+/* ---- harm */
+
+/* Backups every few minutes leave twelve times as many old versions to list. So these are searched once a week, and in each
+ * pass that finds damage. */
+static bool may_put_off_search(const struct pass *pass)
+{
+    const int64_t age_ms = cx_wall_ms() - cx_json_int_or_zero(pass->state->json, "searched_ms");
+
+    return !pass->spec->is_forced && age_ms >= 0 && age_ms / DAY_MS < 7 &&
+           cx_backup_interval_minutes(json_object_get(pass->spec->backup, "schedule")) > 0;
+}
+
+/* Searches at most once in a pass. Call it before a repair covers the traces. */
+static void search_for_harm(struct pass *pass)
+{
+    cx_err why;
+
+    if (!pass->owes_search)
+        return;
+    pass->owes_search = false;
+    if (backup_look_for_harm(pass->spec->run, pass->spec->repo, &why))
+        json_object_set_new(pass->state->json, "searched_ms", json_integer(cx_wall_ms()));
+    else
+        pass->search_failure = why;
+}
+
 /* ---- reading back */
 
 /* The next backup builds on this one without a listing, so what is missing needs a note too. */
@@ -225,6 +253,8 @@ static bool read_back(struct pass *pass, cx_err *err)
         found += cx_read_back_is_news(&catalog->objects[i]);
     add_number(pass->result, "checked_bytes", reading.read_bytes);
     add_number(pass->result, "damaged_segments", found + (int64_t)reading.damaged_count);
+    if (found > 0 || pass->damaged.count > 0)
+        search_for_harm(pass);
     cx_read_back_mend(catalog, &stored_bytes);
     if (stored_bytes > 0)
         (void)!cx_dest_flush(spec->repo->dest, err); /* else the other copies have to do */
@@ -242,8 +272,8 @@ static bool make_pass(struct pass *pass, cx_err *err)
 {
     const backup_upkeep_spec *spec = pass->spec;
     CX_AUTO(cx_json_free) json_t *safety = NULL;
-    cx_err failure, search_failure;
-    bool is_pruned, is_searched;
+    cx_err failure;
+    bool is_pruned;
 
     json_object_set_new(pass->result, "due", json_true());
     spec->repo->accepts_earlier_keys = true;
@@ -251,19 +281,23 @@ static bool make_pass(struct pass *pass, cx_err *err)
     if (spec->run->dry_run)
         return prune_names(pass, err);
     cx_repo_catalog(spec->repo)->cache = cx_strdup(pass->state->index_cache);
-    /* Before a repair covers the traces. A full bucket refuses the trial, and still needs its prune. */
+    /* A full bucket refuses the trial, and still needs its prune. */
     (void)!backup_try_safety(spec->run, spec->repo, spec->is_pruned_elsewhere, &safety, &failure);
-    is_searched = cx_json_has_text(safety, "kind", "no_versions") ||
-                  backup_look_for_harm(spec->run, spec->repo, &search_failure);
+    pass->owes_search = !cx_json_has_text(safety, "kind", "no_versions");
+    if (!may_put_off_search(pass))
+        search_for_harm(pass);
     is_pruned = prune_names(pass, &failure);
+    if (!is_pruned || json_array_size(json_object_get(pass->result, "doubtful")) > 0)
+        search_for_harm(pass);
     if (!read_back(pass, err))
         return false;
     if ((pass->damaged.count > 0 && spec->repair(&pass->damaged, spec->arg)) ||
         cx_json_int_or_zero(pass->result, "damaged_segments") > 0)
         return prune_names(pass, err); /* which says what the damage has cost */
-    if (!is_pruned || !is_searched)
-        *err = is_pruned ? search_failure : failure;
-    return is_pruned && is_searched;
+    if (is_pruned && pass->search_failure.code == CX_OK)
+        return true;
+    *err = is_pruned ? pass->search_failure : failure;
+    return false;
 }
 
 static bool keep_up(struct pass *pass, cx_err *err)
