@@ -10,14 +10,6 @@ check_frequency() {
         give_up usage "--backup-every: ${option[backup_every]@Q} is none of 5m, 10m, 15m, 30m and hourly"
 }
 
-# check_releases: a host of an earlier release would refuse these settings, and all later ones.
-check_releases() {
-    local old
-    is_frequent || return 0
-    old=$(node_versions | jq -r 'to_entries | map(select(.value | test("^(0[.][0-5][.]|$)")) | "\(.key) runs \(.value)") | join(", ")')
-    [[ -z $old ]] || give_up unavailable "--backup-every ${option[backup_every]} needs 0.6.0 on all hosts, but $old" "upgrade them first: doc/upgrading.md"
-}
-
 # take_frequency: a schedule that names only one kind of backup has no other.
 take_frequency() {
     [[ -n ${option[backup_every]} ]] || return 0
