@@ -12,6 +12,15 @@ by_clock() {
     )
 }
 
+# by_both_clocks TIME CMD…: what it stores in $repo also arrives at TIME.
+by_both_clocks() {
+    local status=0
+    by_clock "$@" || status=$?
+    # shellcheck disable=SC2154 # the test sets it
+    find "$repo" -type f -mmin -60 -exec touch -d "$1" {} +
+    return $status
+}
+
 # back_then TIME CMD…: the backups that it adds to $repo were made and have arrived at TIME.
 back_then() {
     # shellcheck disable=SC2154 # the test sets it

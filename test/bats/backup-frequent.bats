@@ -17,11 +17,7 @@ setup() {
 
 # at DAY HH:MM COMMAND…: host and storage have that time. Day 0 was 5 days ago.
 at() {
-    local time status=0
-    time="$(date -d "$today $(($1 - 5)) days" +%F) $2:10"
-    by_clock "$time" "${@:3}" || status=$?
-    find "$repo" -type f -mmin -60 -exec touch -d "$time" {} +
-    return $status
+    by_both_clocks "$(date -d "$today $(($1 - 5)) days" +%F) $2:10" "${@:3}"
 }
 
 timer() { # DAY HH:MM

@@ -16,11 +16,7 @@ setup() {
 
 # at DAY HOUR COMMAND…: host and storage have that time. Day 0 was 100 days ago.
 at() {
-    local time status=0
-    time="$(date -d "$today $(($1 - 100)) days" +%F) $2:30"
-    by_clock "$time" "${@:3}" || status=$?
-    find "$repo" -type f -mmin -60 -exec touch -d "$time" {} +
-    return $status
+    by_both_clocks "$(date -d "$today $(($1 - 100)) days" +%F) $2:30" "${@:3}"
 }
 
 timer() {

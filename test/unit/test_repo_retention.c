@@ -70,6 +70,28 @@ static void the_last_good_full_backup_stays_however_old(void **state)
     assert_int_equal(reasons[3], CX_RETENTION_OLD);
 }
 
+static void an_interim_backup_goes_after_its_day_if_a_later_one_lacks_nothing(void **state)
+{
+    const cx_retention_policy policy = {
+        .keep_full_ms = 30 * day_ms, .keep_incremental_ms = 7 * day_ms, .keep_interim_ms = day_ms};
+    cx_retention_backup backups[] = {
+        made_at(0, true, true),
+        made_at(1 * hour_ms, false, true),
+        made_at(2 * hour_ms, false, true),
+        made_at(3 * hour_ms, false, true),
+    };
+    cx_retention_reason reasons[4];
+
+    (void)state;
+    backups[1].is_interim = backups[2].is_interim = backups[3].is_partial = true;
+    cx_retention_plan(backups, 4, &policy, day_ms, reasons);
+    assert_int_equal(reasons[1], CX_RETENTION_YOUNG);
+    cx_retention_plan(backups, 4, &policy, 2 * day_ms, reasons);
+    assert_int_equal(reasons[1], CX_RETENTION_OLD);
+    assert_int_equal(reasons[2], CX_RETENTION_YOUNG);
+    assert_int_equal(reasons[3], CX_RETENTION_YOUNG);
+}
+
 static void the_newest_data_and_the_last_that_lacks_nothing_stay_too(void **state)
 {
     const cx_retention_policy policy = {.keep_full_ms = 30 * day_ms,
@@ -258,6 +280,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_backup_has_its_reason),
         cmocka_unit_test(the_last_good_full_backup_stays_however_old),
+        cmocka_unit_test(an_interim_backup_goes_after_its_day_if_a_later_one_lacks_nothing),
         cmocka_unit_test(the_newest_data_and_the_last_that_lacks_nothing_stay_too),
         cmocka_unit_test(the_last_incremental_that_lacks_nothing_stays_while_later_ones_lack_files),
         cmocka_unit_test(of_two_that_arrived_in_one_second_the_later_one_is_the_last),
