@@ -80,6 +80,22 @@ set_took() {
     assert_equal "$(jq .failure data-services/shop.backup.json)" null
 }
 
+@test "frequent: a service whose before fails is not tried again within the hour, and the others go on" {
+    echo "{user: $(id -un), backup: {paths: [$PWD/src], before: [sh, -c, 'echo >>$PWD/tries; false']}}" >etc/services/wiki.yaml
+    run -1 timer 0 14:00
+    run -1 timer 0 14:05
+    assert_json '[.destinations[] | select(.id).name]' '["shop"]'
+    assert_equal "$(wc -l <tries)" 1
+    run -1 timer 0 15:00
+    assert_equal "$(wc -l <tries)" 2
+}
+
+@test "frequent: the first run of an hour that was killed is made up for by the next" {
+    echo "{user: $(id -un), backup: {streams: {dump: {save: [sh, -c, 'test -e $PWD/killed || { touch $PWD/killed; kill -9 \$PPID; }; echo rows'], load: [cat]}}}}" >etc/services/db.yaml
+    run ! timer 0 14:00
+    assert_saved 0 14:05 "db shop"
+}
+
 @test "frequent: interim backups go after a day, those by hand stay, and another pruner thins only by its option" {
     timer 0 14:00
     timer 0 14:05

@@ -116,13 +116,22 @@ heal() {
     cx-backup verify --repo "$repo" --all --identity etc/backup/identity.txt | grep "$id"
 }
 
+overwrite_indexes() {
+    local key
+    overwrite_keys v2/index/
+    for key in $(list_keys v2/spare/ | grep 'ndjson'); do overwrite_keys "${key#prod/web-1/}"; done
+}
+
 @test "with backups every few minutes, an upkeep lists the old versions again only when it finds damage" {
     local harm hours=24
     echo "backup: {destinations: [{type: s3, bucket: backups, endpoint: '$endpoint'}],
         schedule: {full_backup: {frequency: daily}, incremental_backup: {frequency: 5m}}}" >etc/policies/backup.yaml
     cx-backup run --quiet
-    for harm in : overwrite_keys delete_keys; do
-        "$harm" v2/packs/
+    for harm in : overwrite_indexes "overwrite_keys v2/packs/"; do
+        echo "$harm" >data/audit.log
+        cx-backup run --quiet --interim
+        echo other >data/audit.log # so the host can't repair that backup
+        $harm
         : >s3/requests
         rm -f data/.cx-backup/pace-all.json                          # so this is the first run of an hour,
         cx-backup run --quiet --grace "$((++hours))h" >result || true # and its upkeep is due

@@ -77,6 +77,14 @@ static bool may_skip_listing(const struct session *session, cx_repo *repo)
     return repo->view->has_known;
 }
 
+/* An interim backup lacks the work of a full hour, so it does not count for the first run of one. */
+static bool is_incremental_due(const struct session *session, const json_t *incremental,
+                               int64_t last_ms, bool is_last_interim)
+{
+    return backup_is_due(incremental, last_ms, cx_wall_ms()) ||
+           (is_last_interim && incremental != NULL && session->pace->turn != TURN_BETWEEN);
+}
+
 /* Finds what is due by the newest backup that the host remembers. False: it takes a listing. The first backup of an hour is no
  * interim one. */
 static bool find_due_unlisted(struct session *session, struct destination *destination,
@@ -93,8 +101,8 @@ static bool find_due_unlisted(struct session *session, struct destination *desti
         (is_between && last_ms < cx_calendar_last_due("hourly", NULL, now_ms)) ||
         backup_is_due(json_object_get(schedule, "full_backup"), last_ms, now_ms))
         return false;
-    if (!session->option->interim && !backup_is_due(incremental, last_ms, now_ms) &&
-        (is_between || incremental == NULL || !cx_backup_is_interim(id)))
+    if (!session->option->interim &&
+        !is_incremental_due(session, incremental, last_ms, cx_backup_is_interim(id)))
         return true;
     if (last_ms / 1000 == now_ms / 1000) /* two interim backups of one second would have one id */
         usleep((useconds_t)(1000 - now_ms % 1000) * 1000);
@@ -129,6 +137,7 @@ static bool find_due(struct session *session, struct destination *destination, c
     if (may_skip_listing(session, destination->repo) &&
         find_due_unlisted(session, destination, schedule))
         return true;
+    /* The runs beside a long one do not rest, so they stay hourly. */
     if (session->option->skips_busy && cx_backup_interval_minutes(schedule) > 0)
         json_object_set_new(incremental, "frequency", json_string("hourly"));
     if (destination->repo->view->is_recalled)
@@ -151,8 +160,9 @@ static bool find_due(struct session *session, struct destination *destination, c
         last_full_ms = newest.last_full->created_ms;
     if (backup_is_due(full, last_full_ms, now_ms))
         destination->due = "full";
-    else if (session->repairs != NULL || backup_is_due(incremental, last_ms, now_ms) ||
-             (newest.last != NULL && newest.last->is_interim && incremental != NULL))
+    else if (session->repairs != NULL ||
+             is_incremental_due(session, incremental, last_ms,
+                                newest.last != NULL && newest.last->is_interim))
         destination->due = "incremental";
     else if (!session->run->dry_run) /* a backup does this too */
         cx_repo_mend_manifests(destination->repo, all, &key);
@@ -313,10 +323,22 @@ static bool is_wanted(const struct session *session, struct outcome *outcome)
     return false;
 }
 
+static bool has_failed_destination(const struct session *session)
+{
+    for (size_t i = 0; i < session->count; i++)
+        if (session->destinations[i].failed)
+            return true;
+    return false;
+}
+
 static bool run_session(struct session *session, struct outcome *outcome, cx_err *err)
 {
+    const int64_t began_ms = cx_now_ms();
+
     if (!open_destinations(session, err))
         return false;
+    if (has_failed_destination(session))
+        outcome->waited_ms += cx_now_ms() - began_ms;
     create_backups(session, "full");
     create_backups(session, "incremental");
     if (cx_interrupted())
@@ -368,19 +390,23 @@ static void note_session(const struct session *session)
                             session->content);
 }
 
-/* Repeats the last failure while the note puts the next try off. A time too far ahead is from a wrong clock. */
-static bool check_retry_is_due(const struct session *session, cx_err *err)
+/* Repeats the last failure while the note puts the next try off. A time too far ahead is from a wrong clock. A service that is
+ * saved at most once an hour, as one that is stopped for it, is not tried more often either. */
+static bool check_retry_is_due(const struct session *session, const json_t *service, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(session->config, session->name);
     const char *failure = json_string_value(json_object_get(note, "failure"));
     int64_t retry_ms = cx_json_time_or_zero(note, "retry_at") - cx_wall_ms();
+    const bool is_put_off = retry_ms > 0 && retry_ms <= BACKUP_RETRY_MAX_MS;
 
-    if (failure == NULL || retry_ms <= 0 || retry_ms > BACKUP_RETRY_MAX_MS)
+    if (failure == NULL ||
+        (!is_put_off && (session->pace->turn == TURN_HOUR || is_frequent(session, service))))
         return true;
     return cx_fail(err, CX_UNAVAILABLE, "%s", failure) ||
            cx_hint(err,
                    "the next try is after %s; to try now: sudo caxton backup create --service %s",
-                   cx_json_text_or_empty(note, "retry_at"), session->name);
+                   is_put_off ? cx_json_text_or_empty(note, "retry_at") : "the full hour",
+                   session->name);
 }
 
 static bool run_service(const struct session *like, const json_t *service, struct outcome *outcome,
@@ -394,7 +420,7 @@ static bool run_service(const struct session *like, const json_t *service, struc
 
     session.name = name;
     session.content = &content;
-    if (error == NULL && !(check_retry_is_due(&session, &failure) &&
+    if (error == NULL && !(check_retry_is_due(&session, service, &failure) &&
                            backup_describe(like->config, service, &content, &failure))) {
         CX_AUTO(cx_json_free) json_t *described = cx_err_to_json(&failure);
 

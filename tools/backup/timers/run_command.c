@@ -172,7 +172,8 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
 
     if (follow_policy(run, option, config, err))
         return true;
-    if (!option->only_upkeep) /* no backup has failed */
+    /* An upkeep that fails is no failed backup. */
+    if (!option->only_upkeep && !run->dry_run && backup_pace_may_report(option, config))
         backup_report_error(run, config, err);
     return false;
 }

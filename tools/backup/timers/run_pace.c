@@ -1,6 +1,6 @@
 /* Keeps backups every few minutes from becoming a burden: part of run_private.h.
  *
- * Each timer has a note beside its cache: {"format":1,"hour_ms","ended_ms","took_ms","is_failing","terms"}. hour_ms is when the first run
+ * Each timer has a note beside its cache: {"format":1,"hour_ms","ended_ms","took_ms","is_failing","terms","reported_ms"?}. hour_ms is when the first run
  * of the hour began, and the other times are of the last run that had work. Without the note, a run counts as the first. */
 #include <unistd.h>
 
@@ -19,7 +19,8 @@ enum {
     KILLED_MS = 6 * 60 * 1000,
     REST_FACTOR = 10,
     NOTE_MAX = 4096,
-    LISTING_MS = 6 * 60 * 60 * 1000
+    HOUR_MS = 60 * 60 * 1000,
+    LISTING_MS = 6 * HOUR_MS
 };
 
 static bool is_first_of_hour(const json_t *schedule, int64_t hour_ms, int64_t now_ms)
@@ -82,6 +83,18 @@ static void write_note(const backup_pace *pace, const cx_run *run, int64_t took_
         cx_remark(run, "the next run does the work of a full hour: %s", err.message);
 }
 
+static const char *name_timer(const struct run_options *option)
+{
+    return option->services ? "services" : option->no_services ? "node" : "all";
+}
+
+static char *make_note_path(const struct run_options *option, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *folder = backup_upkeep_dir(config);
+
+    return cx_format("%s/pace-%s.json", folder, name_timer(option));
+}
+
 backup_pace backup_pace_open(const struct session *like)
 {
     const struct run_options *option = like->option;
@@ -99,10 +112,9 @@ backup_pace backup_pace_open(const struct session *like)
         isatty(STDOUT_FILENO))
         return pace;
 
-    const char *timer = option->services ? "services" : option->no_services ? "node" : "all";
-    CX_AUTO(cx_free) char *lock = cx_format("%s/lock-pace-%s", folder, timer);
+    CX_AUTO(cx_free) char *lock = cx_format("%s/lock-pace-%s", folder, name_timer(option));
 
-    pace.path = cx_format("%s/pace-%s.json", folder, timer);
+    pace.path = make_note_path(option, like->config);
     pace.terms = digest_terms(like);
     if (!like->run->dry_run && cx_make_folders(folder, 0700, NULL, &why))
         (void)!cx_lock(lock, &pace.lock_fd, &why);
@@ -116,13 +128,14 @@ backup_pace backup_pace_open(const struct session *like)
     /* A run that lasts into the next hour starts that hour's run itself. */
     if (!is_busy && is_first_of_hour(schedule, cx_json_int_or_zero(note, "hour_ms"), now_ms)) {
         pace.lists_briefly = may_list_briefly(schedule, note, now_ms);
-        write_note(&pace, like->run, KILLED_MS,
-                   true); /* if it is killed, the host rests for this hour */
+        write_note(&pace, like->run, 0, true); /* if it is killed, the next run tries again */
         return pace;
     }
     pace.turn = is_busy || is_resting(note, now_ms) ? TURN_REST : TURN_BETWEEN;
     pace.hour_ms = cx_json_int_or_zero(note, "hour_ms");
     pace.is_failing = !is_busy && json_is_true(json_object_get(note, "is_failing"));
+    if (pace.turn == TURN_BETWEEN && pace.is_failing)
+        write_note(&pace, like->run, KILLED_MS, true); /* if that is killed too, the host rests */
     return pace;
 }
 
@@ -139,8 +152,27 @@ bool backup_pace_takes_all(const backup_pace *pace)
 void backup_pace_note(const backup_pace *pace, const cx_run *run, const struct outcome *outcome)
 {
     if (backup_pace_takes_all(pace) || !outcome->ok || outcome->changed)
-        write_note(pace, run, cx_now_ms() - run->started_ms,
+        write_note(pace, run, cx_now_ms() - run->started_ms - outcome->waited_ms,
                    !outcome->ok && !backup_pace_is_silent(pace));
+}
+
+bool backup_pace_may_report(const struct run_options *option, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *path = make_note_path(option, config);
+    CX_AUTO(cx_json_free) json_t *note = NULL;
+    const int64_t now_ms = cx_wall_ms();
+    cx_err ignored; /* the history then has more rows */
+
+    if (!cx_json_read_file(path, NOTE_MAX, &note, &ignored))
+        return true;
+    if (cx_json_int_or_zero(note, "reported_ms") / HOUR_MS == now_ms / HOUR_MS)
+        return false;
+    json_object_set_new(note, "reported_ms", json_integer(now_ms));
+
+    CX_AUTO(cx_free) char *line = cx_json_line(note);
+
+    (void)!cx_replace(path, 0600, cx_bytes_of(line), &ignored);
+    return true;
 }
 
 void backup_pace_close(backup_pace *pace)

@@ -68,6 +68,7 @@ struct session { /* of the node, or of one service */
 struct outcome { /* of all sessions */
     json_t *destinations, *upkeep;
     bool ok, changed;
+    int64_t waited_ms; /* for a storage that was out of reach, which is no work for this host */
     const char *type;
 };
 
@@ -83,6 +84,8 @@ CX_MUST_CHECK bool backup_run_upkeep(const struct session *like, size_t at, stru
 backup_pace backup_pace_open(const struct session *like);
 /* Notes a run that has done its work. */
 void backup_pace_note(const backup_pace *pace, const cx_run *run, const struct outcome *outcome);
+/* Whether a run that has failed before it knew its turn gets a row in the history: with frequent backups, only the first of an hour. */
+bool backup_pace_may_report(const struct run_options *option, const cx_config *config);
 void backup_pace_close(backup_pace *pace);
 /* Whether it also does the work of a full hour, or tries that again. */
 bool backup_pace_takes_all(const backup_pace *pace);

@@ -69,6 +69,11 @@ static json_t *describe_terms(const backup_upkeep_spec *spec)
                      (json_int_t)spec->grace_ms);
 }
 
+static bool is_frequent(const backup_upkeep_spec *spec)
+{
+    return cx_backup_interval_minutes(json_object_get(spec->backup, "schedule")) > 0;
+}
+
 /* After a costly failure the timer rests, as the drill's does, so that a large share is not downloaded every hour. */
 static bool is_resting(const backup_upkeep_spec *spec, const json_t *failure, const json_t *terms)
 {
@@ -78,18 +83,21 @@ static bool is_resting(const backup_upkeep_spec *spec, const json_t *failure, co
            (cx_wall_ms() - at_ms) / REST_FACTOR < cx_json_int_or_zero(failure, "took_ms");
 }
 
-static void note_costly_failure(cx_upkeep_state *state, int64_t began_ms, json_t *terms,
+/* For a timer that fires every few minutes, each failure counts as costly enough for most of an hour. */
+static void note_costly_failure(const struct pass *pass, int64_t began_ms, json_t *terms,
                                 const cx_err *why)
 {
+    cx_upkeep_state *state = pass->state;
     const int64_t now_ms = cx_wall_ms();
+    const int64_t took_ms = now_ms - began_ms + (is_frequent(pass->spec) ? 2 * COSTLY_MS : 0);
     cx_err ignored; /* the next run then tries again */
 
-    if (state == NULL || now_ms - began_ms <= COSTLY_MS || why->code == CX_BUSY ||
+    if (state == NULL || took_ms <= COSTLY_MS || why->code == CX_BUSY ||
         why->code == CX_INTERRUPTED)
         return;
     json_object_set_new(state->json, "failure",
                         json_pack("{s:I, s:I, s:O, s:o}", "at_ms", (json_int_t)now_ms, "took_ms",
-                                  (json_int_t)(now_ms - began_ms), "terms", terms, "message",
+                                  (json_int_t)took_ms, "terms", terms, "message",
                                   cx_json_text(why->message)));
     (void)!cx_upkeep_state_save(state, &ignored);
 }
@@ -186,8 +194,7 @@ static bool may_put_off_search(const struct pass *pass)
 {
     const int64_t age_ms = cx_wall_ms() - cx_json_int_or_zero(pass->state->json, "searched_ms");
 
-    return !pass->spec->is_forced && age_ms >= 0 && age_ms / DAY_MS < 7 &&
-           cx_backup_interval_minutes(json_object_get(pass->spec->backup, "schedule")) > 0;
+    return !pass->spec->is_forced && age_ms >= 0 && age_ms / DAY_MS < 7 && is_frequent(pass->spec);
 }
 
 /* Searches at most once in a pass. Call it before a repair covers the traces. */
@@ -238,13 +245,16 @@ static bool read_back(struct pass *pass, cx_err *err)
                             .share = is_done_today(spec, share->checked_ms) ? NULL : share,
                             .touched_ms = cx_json_int_or_zero(pass->state->json, "arrived_ms")};
 
+    /* Without the search, an index that was overwritten shows only if all that have arrived since the last pass are read. */
     for (uint32_t i = 1; i < catalog->object_end; i++)
-        catalog->objects[i].is_seen = false;
+        catalog->objects[i].is_seen = pass->owes_search && catalog->objects[i].is_index;
     if (!cx_catalog_load_signed(catalog, spec->key, err) || !cx_read_back_run(&reading, err)) {
         if (err->code == CX_PERMISSION) /* one refused object must not hide the damage of others */
             cx_catalog_write_notes(catalog, false);
         return false;
     }
+    for (uint32_t i = 1; pass->owes_search && i < catalog->object_end; i++)
+        catalog->objects[i].is_seen = false;
     for (size_t i = 0; i < pass->stored.count; i++)
         if (pass->stored.items[i].is_complete && pass->stored.items[i].format > 1 &&
             !backup_has_newer(&pass->stored, i) && !check_newest(pass, &pass->stored.items[i], err))
@@ -326,7 +336,7 @@ static bool keep_up(struct pass *pass, cx_err *err)
         return false;
     backup_note_listing(spec->run, spec->repo, &pass->stored);
     if (pass->stored.count > 0 && !make_pass(pass, err)) {
-        note_costly_failure(pass->state, began_ms, terms, err);
+        note_costly_failure(pass, began_ms, terms, err);
         return false;
     }
     if (last == NULL || pass->stored.count == 0)
