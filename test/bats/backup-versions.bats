@@ -128,9 +128,7 @@ overwrite_indexes() {
         schedule: {full_backup: {frequency: daily}, incremental_backup: {frequency: 5m}}}" >etc/policies/backup.yaml
     cx-backup run --quiet
     for harm in : overwrite_indexes "overwrite_keys v2/packs/"; do
-        echo "$harm" >data/audit.log
-        cx-backup run --quiet --interim
-        echo other >data/audit.log # so the host can't repair that backup
+        echo "$harm" >data/audit.log # so the host can't repair the older backups
         $harm
         : >s3/requests
         rm -f data/.cx-backup/pace-all.json                          # so this is the first run of an hour,
