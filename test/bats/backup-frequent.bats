@@ -96,6 +96,14 @@ set_took() {
     assert_saved 0 14:05 "db shop"
 }
 
+@test "frequent: a dump never has the second of the files of the run before, which would seem to follow it" {
+    echo "{user: $(id -un), backup: {streams: {dump: {save: [sh, -c, 'sleep 1; echo rows'], load: [cat]}}}}" >etc/services/db.yaml
+    cx-backup run --quiet --services >first
+    cx-backup run --quiet --services --interim >second
+    run -0 jq -s '[.[].destinations[].id[:16]] | .[1] < .[2]' first second
+    assert_output true
+}
+
 @test "frequent: interim backups go after a day, those by hand stay, and another pruner thins only by its option" {
     timer 0 14:00
     timer 0 14:05

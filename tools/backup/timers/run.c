@@ -56,10 +56,10 @@ static bool is_frequent(const struct session *session, const json_t *service)
 }
 
 /* The newest backup of the name that this host knows there, unless it has a fault. Caller owns. */
-static char *recall_newest(const struct session *session, const cx_repo *repo)
+static char *recall_newest(const struct session *session, const cx_repo *repo, const char *name)
 {
     CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(session->run, repo, false);
-    const char *id = cx_json_text_or_empty(json_object_get(entry.json, "newest"), repo->name ?: "");
+    const char *id = cx_json_text_or_empty(json_object_get(entry.json, "newest"), name ?: "");
 
     return id[0] != '\0' && cx_findings_fault(entry.json, id) == NULL ? cx_strdup(id) : NULL;
 }
@@ -77,6 +77,17 @@ static bool may_skip_listing(const struct session *session, cx_repo *repo)
     return repo->view->has_known;
 }
 
+/* Ids have whole seconds. Two interim backups of one second would have one id, and a dump would seem to be followed by the files
+ * of the run before. id may be NULL. */
+static void await_second_after(const char *id)
+{
+    const int64_t now_ms = cx_wall_ms();
+    int64_t began_ms;
+
+    if (id != NULL && cx_backup_id_time(id, &began_ms) && began_ms / 1000 == now_ms / 1000)
+        usleep((useconds_t)(1000 - now_ms % 1000) * 1000);
+}
+
 /* An interim backup lacks the work of a full hour, so it does not count for the first run of one. */
 static bool is_incremental_due(const struct session *session, const json_t *incremental,
                                int64_t last_ms, bool is_last_interim)
@@ -90,7 +101,9 @@ static bool is_incremental_due(const struct session *session, const json_t *incr
 static bool find_due_unlisted(struct session *session, struct destination *destination,
                               const json_t *schedule)
 {
-    CX_AUTO(cx_free) char *id = recall_newest(session, destination->repo);
+    CX_AUTO(cx_free) char *id = recall_newest(session, destination->repo, session->name);
+    CX_AUTO(cx_free)
+    char *last_id = recall_newest(session, destination->repo, session->last_name ?: session->name);
     const bool is_between = session->pace->turn == TURN_BETWEEN;
     const int64_t now_ms = cx_wall_ms();
     const json_t *incremental = json_object_get(schedule, "incremental_backup");
@@ -104,8 +117,8 @@ static bool find_due_unlisted(struct session *session, struct destination *desti
     if (!session->option->interim &&
         !is_incremental_due(session, incremental, last_ms, cx_backup_is_interim(id)))
         return true;
-    if (last_ms / 1000 == now_ms / 1000) /* two interim backups of one second would have one id */
-        usleep((useconds_t)(1000 - now_ms % 1000) * 1000);
+    await_second_after(id);
+    await_second_after(last_id);
     if (cx_view_recall(destination->repo->view, destination->repo, id, &why))
         destination->due = "incremental";
     else if (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT)
