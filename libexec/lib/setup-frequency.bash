@@ -23,7 +23,8 @@ take_frequency() {
 # time_interim_run: runs on each host. The first run leaves what the second one, which is measured, need not look up.
 time_interim_run() {
     cx-backup run --interim --quiet >/dev/null
-    cx-backup run --interim --json
+    { cx-backup run --interim --json && cx-config services --json; } | jq -s '.[0] + {slower: [.[1].services[]
+        | select(.backup | .frequency or (.before + .stop | length > 0)).name]}'
 }
 
 # tell_frequency_cost: a host rests ten times as long as a run took, and then waits for its timer.
@@ -40,6 +41,7 @@ tell_frequency_cost() {
             ([(.duration_seconds * 11 / 60 / $wanted | ceil) * $wanted, 60] | min) as $minutes
             | "\($node): a run took \(.duration_seconds * 10 | round / 10) s and \(.requests) requests. "
             + if $minutes == 60 then "That is too long to repeat, so this host stays hourly."
-              else "One every \($minutes) minutes makes about \(.requests * 43.2 / $minutes | ceil),000 requests a month." end' "$scratch/runs/$node")"
+              else "It now makes one every \($minutes) minutes: about \(.requests * 43.2 / $minutes | ceil),000 requests a month, which a bucket may bill."
+                + if .slower == [] then "" else " Saved no more often than before, because of `before`, `stop` or `frequency` in the service file: \(.slower | join(", "))." end end' "$scratch/runs/$node")"
     done
 }
