@@ -11,6 +11,7 @@ setup_file() {
     start_hook
     build_parts
     set_up_watched_server
+    run_part node-9 ../orders visit 10.0.0.1 >&2 # a SQLite database is captured first from its second change on
     as_ops "$(block doc/backups.md "Back up more often")" </dev/null &>"$BATS_FILE_TMPDIR/setup.log"
     take_new_host
 }
@@ -51,6 +52,7 @@ has_backup_after() { # NAME ID
         for database in postgresql mariadb; do wait_until 120 has_backup_after "$database" "$(list_backups rest-of-host | tail -n 1)"; done
     fi
     power_off node-1
+    stop_daemon orders # the new server would take its orders between the two listings below
     began=$(list_backups rest-of-host | tail -n 1)
 
     recover 0 --yes
