@@ -61,20 +61,22 @@ def format_time(seconds: float) -> str:
 
 def list_versions(history: dict[str, list[tuple[bytes | None, float]]], query: dict[str, list[str]]) -> Answer:
     prefix = query.get("prefix", [""])[0]
-    keys = {key for key in history if key.startswith(prefix)}
+    after, limit = query.get("key-marker", [""])[0], int(query.get("max-keys", ["1000"])[0])
+    keys = {key for key in history if key.startswith(prefix) and key > after}
     nested = {key for key in keys if "delimiter" in query and "/" in key[len(prefix) :]}
     directories = {key[: key.index("/", len(prefix)) + 1] for key in nested}
     entries = [f"<CommonPrefixes><Prefix>{directory}</Prefix></CommonPrefixes>" for directory in sorted(directories)]
-    for key in sorted(keys - nested):
+    page = sorted(keys - nested)[:limit]  # a page has whole keys; Ceph's test has one that ends among the versions of a key
+    more = f"<NextKeyMarker>{page[-1]}</NextKeyMarker>" if len(keys - nested) > limit else ""
+    for key in page:
         for number, (data, at) in reversed(list(enumerate(history[key]))):
             fields = f"<Key>{key}</Key><VersionId>{number}</VersionId><LastModified>{format_time(at)}</LastModified>"
             if data is None:
                 entries.append(f"<DeleteMarker>{fields}</DeleteMarker>")
             else:
                 entries.append(f"<Version>{fields}<Size>{len(data)}</Size><ETag>{hashlib.md5(data).hexdigest()}</ETag></Version>")
-    if query.get("max-keys") == ["1"]:  # a trial of the right to list, which asks for no second page
-        del entries[1:]
-    return 200, f"<ListVersionsResult><IsTruncated>false</IsTruncated>{''.join(entries)}</ListVersionsResult>".encode(), {}
+    body = f"<IsTruncated>{json.dumps(bool(more))}</IsTruncated>{more}{''.join(entries)}"
+    return 200, f"<ListVersionsResult>{body}</ListVersionsResult>".encode(), {}
 
 
 def listing(objects: dict[str, tuple[bytes, float]], query: dict[str, list[str]]) -> Answer:
