@@ -131,7 +131,7 @@ overwrite_indexes() {
         echo "$harm" >data/audit.log # so the host can't repair the older backups
         $harm
         : >s3/requests
-        rm -f data/.cx-backup/pace-all.json                          # so this is the first run of an hour,
+        rm -f data/.cx-backup/pace-all.json                           # so this is the first run of an hour,
         cx-backup run --quiet --grace "$((++hours))h" >result || true # and its upkeep is due
         jq -e '.upkeep[0].due' result
         if [[ $harm == : ]]; then

@@ -137,7 +137,7 @@ active_timers() {
     as_user node-1 'sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
     as_user node-2 'sudo apt-mark hold cx; echo "# mine" | sudo tee -a /etc/default/cx' >&2
     as_user node-1 'sudo apt update && sudo apt install -y cx' >&2 # so today's script leads the run
-    if [[ $OLD == 0.[345].0 ]]; then # those would refuse this version of the settings, and all later ones
+    if [[ $OLD == 0.[345].0 ]]; then                               # those would refuse this version of the settings, and all later ones
         run -69 as_user node-1 'sudo caxton edit backup --merge -' <<<'backup: {schedule: {incremental_backup: {frequency: 5m}}}'
         assert_output --partial "need cx 0.6.0 on all hosts"
     fi
