@@ -7,10 +7,10 @@
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
-#   make bench                        speed beside peers, as a table; bench-doc writes doc/performance.md, and the curves
+#   make bench                        speed beside peers, as a table; bench-doc writes doc/contributing/figures.md, and the curves
 #   make footprint                    the size of the package, and the memory and CPU time of idle daemons
-#   make curves                       cost against size; curves-doc writes tables and pictures into doc/benchmarks.md
-#   make reference                    writes doc/configuration.md, checks.md, limits.md and api.md
+#   make curves                       cost against size; curves-doc writes tables and pictures into doc/contributing/benchmarks.md
+#   make reference                    writes configuration.md, checks.md and limits.md of doc/reference, and doc/agents/api.md
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
@@ -271,8 +271,8 @@ bench: $(if $(BENCH),all,deb) $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
 
 bench-doc: deb $(BUILD)/bench/service_history
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/benchmarks.md
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/contributing/figures.md
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/contributing/benchmarks.md
 
 footprint: deb
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table footprint
@@ -282,7 +282,7 @@ curves: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves $(CURVES)
 
 curves-doc: all
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/benchmarks.md $(CURVES)
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/contributing/benchmarks.md $(CURVES)
 
 layers: all
 	@CX_BUILD=$(BUILD) scripts/layers
@@ -310,7 +310,7 @@ lint:
 # ---- manual: what the programs say of themselves
 
 MANUAL := scripts/manual scripts/manual.jq scripts/completion.bash libexec/common.sh share/man/examples \
-          share/man/files share/man/environment doc/agents.md doc/reference/agents.md doc/configuration.md
+          share/man/files share/man/environment doc/agents/agents.md doc/agents/reference.md doc/reference/configuration.md
 PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-scripts.7 $(BUILD)/man/cx-agent.7 \
           $(BUILD)/man/caxton.conf.5
 # Other names that people try: `man 5 caxton`, `man 5 cx-config`.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""format-examples.py [--write] PAGE: holds the examples of doc/backup-format.md against a new backup of the same files.
+"""format-examples.py [--write] PAGE: holds the examples of doc/contributing/backup-format.md against a new backup of the same files.
 
 They must be equal but for numbers, hashes, keys and names of this host, and the page's own signatures must hold.
 --write puts the new objects into the page. cx-backup must be on PATH.

@@ -129,7 +129,7 @@ def guides(root: Path) -> list[Path]:
     """The pages that the manual's index lists above its reference."""
     index = root / "doc/README.md"
     text = index.read_text().split("\n## Reference")[0] if index.exists() else ""
-    return [root / "doc" / name for name in re.findall(r"\]\(([a-z-]+\.md)\)", text.partition("\n## ")[2])]
+    return [root / "doc" / name for name in re.findall(r"\]\(([a-z/-]+\.md)\)", text.partition("\n## ")[2])]
 
 
 def main() -> int:

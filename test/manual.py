@@ -8,10 +8,14 @@ import sys
 
 INDEX = pathlib.Path("doc/README.md")
 GUIDE_WORDS = 1200
+TUTORIAL, TUTORIAL_WORDS = pathlib.Path("doc/your-server.md"), 1700
+INSTALLED = "/usr/share/doc/cx/doc/"
 CHANGE_CHARACTERS = 160
 LEAD_LINES = 5
 LINK = re.compile(r'(?:\]\(|\bsrc(?:set)?=")(?![a-z]+:)([^)"\s]+)')
-HINT = re.compile(r"\bdoc/(?:cx/doc/)?((?:reference/)?[\w-]+\.md(?:#[\w-]+)?)")
+HINT = re.compile(r"\bdoc/(?:cx/doc/)?((?:[\w-]+/)?[\w-]+\.md(?:#[\w-]+)?)")
+COMMENT = re.compile(r"(?ms)(?:^|(?<=\s))(?:/\*\s.*?\*/|#(?: [^\n]*)?$)")
+POINTER = re.compile(r"This page has moved to \[\S+\]\(\S+\)\.\n")
 
 
 def read_prose(page):
@@ -39,22 +43,45 @@ def list_pages(text):
     return {INDEX.parent / link.partition("#")[0] for link in LINK.findall(text) if ".md" in link}
 
 
+def is_pointer(page):
+    """A page that has moved leaves one line behind, if the messages of a release name it."""
+    return page.suffix == ".md" and page.is_file() and bool(POINTER.fullmatch(page.read_text("utf-8")))
+
+
+def read_source(source):
+    """Joins the parts of a string of C that goes on in the next line."""
+    text = source.read_text("utf-8", "replace")
+    return re.sub(r'"\n\s*"', "", text) if source.suffix in (".c", ".h") else text
+
+
 def check_links():
     for page in find_files("*.md", "doc/**/*.md", "runbooks/*.md"):
         links = LINK.findall(re.sub(r"`[^`\n]*`", "", read_prose(page)))
         yield from (f"{page}: broken link {link}" for link in links if not resolves(page, link))
+        yield from (f"{page}: {link} has moved" for link in links if is_pointer(page.parent / link.partition("#")[0]))
     for source in find_files("lib/**/*", "tools/**/*", "libexec/**/*", "runbooks/*", "share/**/*", "scripts/demo"):
-        links = HINT.findall(source.read_text("utf-8", "replace"))
+        links = HINT.findall(read_source(source))
         yield from (f"{source}: broken link doc/{link}" for link in links if not resolves(INDEX, link))
+        yield from (f"{source}: doc/{link} has moved" for link in links if is_pointer(INDEX.parent / link.partition("#")[0]))
+
+
+def check_messages():
+    """A message names a page so that it can be opened on the host. The text of a link is no such name."""
+    names = {page.name for page in find_files("doc/**/*.md")} - {INDEX.name}
+    for source in find_files("lib/**/*", "tools/**/*", "libexec/**/*", "runbooks/*"):
+        text = "" if source.suffix == ".md" else COMMENT.sub("", read_source(source))
+        for path in re.findall(r"(?<![\w/\[-])[\w/-]+\.md\b", text):
+            if os.path.basename(path) in names and not path.startswith(INSTALLED):
+                yield f"{source}: a message names {path} without {INSTALLED}"
 
 
 def check_index():
     listed = list_pages(read_prose(INDEX)) | {INDEX}
-    yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed)
+    yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed and not is_pointer(page))
 
 
 def check_programs():
-    page = pathlib.Path("doc/programs.md")
+    page = pathlib.Path("doc/reference/programs.md")
     names = [f"cx-{path.parent.name}" for path in find_files("tools/*/main.c")] + [path.name for path in find_files("libexec/*") if not path.suffix]
     yield from (f"{page}: lacks {name}" for name in names if name not in read_prose(page))
 
@@ -65,8 +92,9 @@ def check_guides():
     guides = list_pages(re.search(r"(?s)\n## Start\n.*\n## Reference\n", read_prose(INDEX))[0])
     for page in sorted(filter(pathlib.Path.exists, guides)):
         text = page.read_text("utf-8")
-        if len(text.split()) > GUIDE_WORDS:
-            yield f"{page}: {len(text.split())} words, over {GUIDE_WORDS}"
+        limit = TUTORIAL_WORDS if page == TUTORIAL else GUIDE_WORDS
+        if len(text.split()) > limit:
+            yield f"{page}: {len(text.split())} words, over {limit}"
         yield from (f"{page}: names version {name}" for name in sorted(set(re.findall(r"\d+(?:\.\d+)+", text)) & set(versions)))
 
 
@@ -95,6 +123,6 @@ def check_changelog():
 
 if __name__ == "__main__":
     os.chdir(sys.argv[1] if sys.argv[1:] else pathlib.Path(__file__).resolve().parents[1])
-    flaws = [*check_links(), *check_index(), *check_programs(), *check_guides(), *check_leads(), *check_changelog()]
+    flaws = [*check_links(), *check_messages(), *check_index(), *check_programs(), *check_guides(), *check_leads(), *check_changelog()]
     sys.stdout.writelines(f"{flaw}\n" for flaw in flaws)
     sys.exit(bool(flaws))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""write-backup.py FORMAT DIRECTORY KEYS <ENTRIES: signs whatever it is given as a backup of prod/node-1, by doc/backup-format.md.
+"""write-backup.py FORMAT DIRECTORY KEYS <ENTRIES: signs whatever it is given as a backup of prod/node-1, by doc/contributing/backup-format.md.
 
 ENTRIES is a JSON list. An entry has the keys of a listing, of which only `name` is needed, and `text`, a file's content.
 In format 2, `entries` is a folder's listing, `repeat` names that so many times, and `zeros` is a pack of so many bytes that

@@ -1,4 +1,4 @@
-/* Encryption of packets and streams: AES-GCM with a ring of keys (doc/gossip-protocol.md, section 8).
+/* Encryption of packets and streams: AES-GCM with a ring of keys (doc/contributing/gossip-protocol.md, section 8).
  *
  * sealed = version | nonce 12 | ciphertext | tag 16. Version 1 is written, 0 (PKCS7 padding) is
  * read too. The first key of the ring is the primary one and seals; all are tried for opening, so

@@ -1,5 +1,5 @@
 /* What cx knows about each health check: one row of check_rows.h. The policies, the watcher, `caxton status`, the scripts and
- * doc/checks.md all read that row. The function that judges a check is in tools/health/checks.
+ * doc/reference/checks.md all read that row. The function that judges a check is in tools/health/checks.
  *
  * Pure: a table. */
 #pragma once

@@ -127,7 +127,7 @@ const cx_rule cx_policy_action_keys[] = {
      .doc = "A file with the value of the placeholder `secret` in `body`."},
     {"body", CX_TYPE_TEXT, .only = CX_WORDS("webhook"), .read = read_body, .kind = "JSON",
      .doc = "What is sent for each alert, with "
-            "[placeholders](reference/alerts.md#the-body-of-a-webhook)."},
+            "[placeholders](/usr/share/doc/cx/doc/reference/alerts.md#the-body-of-a-webhook)."},
     {"not_urgent", CX_TYPE_TEXT, .only = CX_WORDS("webhook"), .read = read_not_urgent,
      .kind = "JSON", .doc = "Keys that replace those of `body` for warnings and all-clears."},
     {"channel", CX_TYPE_TEXT, .only = CX_WORDS("slack"),

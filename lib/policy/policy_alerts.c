@@ -174,7 +174,8 @@ static const cx_rule alert_keys[] = {
     {"name", CX_TYPE_TEXT, CX_REQUIRED, .read = read_name,
      .doc = "The alert's name; it replaces an installed alert of that name."},
     {"condition", CX_TYPE_TEXT, CX_REQUIRED, .check = put_parsed_condition, .kind = "condition",
-     .doc = "When the alert fires, as in `memory_usage > 85%`: see [checks.md](checks.md)."},
+     .doc = "When the alert fires, as in `memory_usage > 85%`: see "
+            "[checks.md](/usr/share/doc/cx/doc/reference/checks.md)."},
     {"for", CX_TYPE_DURATION, NULL, 0, CX_DAYS(30), .doc = "Another name for `duration`."},
     {"duration", CX_TYPE_DURATION, "0s", 0, CX_DAYS(30), .read = read_duration,
      .doc = "How long the condition must hold before the alert fires."},
@@ -183,8 +184,8 @@ static const cx_rule alert_keys[] = {
      .doc = "The receivers: `page_oncall`, `send_alert`, or others of `actions`."},
     {"description", CX_TYPE_TEXT, .doc = "A text that is sent with the alert."},
     {"runbook", CX_TYPE_TEXT, .read = read_runbook, .derived = "that of the condition",
-     .doc = "The name of a [runbook](runbooks.md#name-it-in-an-alert), or any command; it is sent "
-            "with the alert. `{subject}` becomes the node or service."},
+     .doc = "The name of a [runbook](/usr/share/doc/cx/doc/runbooks.md#name-it-in-an-alert), or "
+            "any command; it is sent with the alert. `{subject}` becomes the node or service."},
     {"repeat", CX_TYPE_DURATION, NULL, 0, CX_DAYS(30),
      .except = {{"critical", critical_repeat}, {"warning", warning_repeat}}, .check = check_repeat,
      .doc = "How often the alert is sent again until it is acknowledged; at least `1m`, or `0s` "
@@ -433,8 +434,8 @@ static const cx_rule policy_keys[] = {
      .doc = "The receivers, by name. If only one of `page_oncall` and `send_alert` is defined, it "
             "gets the alerts of both. Without either, they write to the log."},
     {"dashboard_url", CX_TYPE_URL, .check = check_dashboard_url,
-     .doc = "Where people reach the [dashboard](dashboard.md). Every message links to its alert "
-            "there."},
+     .doc = "Where people reach the [dashboard](/usr/share/doc/cx/doc/dashboard.md). Every message "
+            "links to its alert there."},
     {"heartbeat", CX_TYPE_OPTIONAL_GROUP, .keys = heartbeat_keys,
      .doc =
          "An outside service that every watcher calls, and that alerts you when the calls stop."},

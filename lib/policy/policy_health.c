@@ -50,7 +50,8 @@ static void read_critical(cx_field *field)
 
 static const cx_rule check_keys[] = {
     {"check", CX_TYPE_TEXT, CX_REQUIRED, .read = read_condition, .kind = "condition",
-     .doc = "What is healthy, as in `cpu_usage < 80%`: see [checks.md](checks.md)."},
+     .doc = "What is healthy, as in `cpu_usage < 80%`: see "
+            "[checks.md](/usr/share/doc/cx/doc/reference/checks.md)."},
     {"critical", CX_TYPE_TEXT, .read = read_critical, .kind = "threshold",
      .doc = "A second threshold, as in `< 95%`: between the two the check only warns."},
     {"interval", CX_TYPE_DURATION, NULL, CX_SECONDS(1), CX_DAYS(1), .derived = "that of the group",
@@ -174,12 +175,13 @@ static const cx_rule group_keys[] = {
             "installed check of its name."},
     {"ignore_mounts", CX_TYPE_LIST, .only = CX_WORDS("node_health"), .read = read_patterns,
      .check = check_mount, .kind = "list of patterns",
-     .doc = "Mount points that are not watched, as in `/media/*`: see [hosts.md](hosts.md)."},
+     .doc = "Mount points that are not watched, as in `/media/*`: see "
+            "[hosts.md](/usr/share/doc/cx/doc/hosts.md)."},
     {"ignore_units", CX_TYPE_LIST, .only = CX_WORDS("node_health"), .read = read_patterns,
      .check = check_unit, .kind = "list of patterns",
      .doc = "Units that may fail or stop, as in `fwupd*`. A container is `NAME.container`."},
     {"disabled", CX_TYPE_WORDS, .noun = "check", .read = read_disabled,
-     .kind = "list of [checks](checks.md)",
+     .kind = "list of [checks](/usr/share/doc/cx/doc/reference/checks.md)",
      .doc = "Installed checks, or checks of the host, that are switched off."},
     {0},
 };

@@ -119,7 +119,7 @@ static const cx_rule maintenance_keys[] = {
      .doc = "What `disaster_recovery_drill` is measured by."},
     {"patching", CX_TYPE_OPTIONAL_GROUP, .keys = patching_keys,
      .doc = "A window in which the hosts install updates, one at a time: "
-            "[patching.md](patching.md). Without this key, they don't."},
+            "[patching.md](/usr/share/doc/cx/doc/patching.md). Without this key, they don't."},
     {"report_retention", CX_TYPE_DURATION, "400d", CX_DAYS(1), CX_DAYS(3660),
      .doc = "How long the tasks' reports are kept."},
     {0},

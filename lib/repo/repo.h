@@ -1,5 +1,5 @@
 /* A repository: the backups of one node of one cluster at one destination.
- * doc/backup-format.md names its objects. It can hold backups of both formats. */
+ * doc/contributing/backup-format.md names its objects. It can hold backups of both formats. */
 #pragma once
 
 #include "repo/earlier_keys.h"

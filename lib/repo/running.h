@@ -1,5 +1,5 @@
 /* Backups and copies that are under way. Each leaves objects in v2/running/, and only prune removes them: see "Backups beside
- * prune" in doc/backup-format.md. */
+ * prune" in doc/contributing/backup-format.md. */
 #pragma once
 
 #include "repo/repo.h"

@@ -341,7 +341,7 @@ static const cx_rule backup_keys[] = {
     {"rest_of_host", CX_TYPE_FLAG, .read = read_rest, .derived = "`false`",
      .doc =
          "Only in `rest-of-host.yaml`: saves every file of the host that no package and no other "
-         "backup brings back. See [whole-host.md](whole-host.md)."},
+         "backup brings back. See [whole-host.md](/usr/share/doc/cx/doc/whole-host.md)."},
     {"exclude", CX_TYPE_TEXTS, .doc = "Patterns of files that are left out."},
     {"exclude_file", CX_TYPE_PATH, .kind = "absolute path or files/NAME",
      .doc = "A file with such patterns, one a line."},
@@ -423,7 +423,8 @@ static const cx_rule certificate_keys[] = {
     {"names", CX_TYPE_TEXTS, .doc = "Its host names and addresses, without wildcards."},
     {"sends_to", CX_TYPE_TEXTS, .is_valid = is_id, .noun = "agent's id", .read = read_sends_to,
      .derived = "none",
-     .doc = "The agents that the service may send messages to: see [sending.md](sending.md)."},
+     .doc = "The agents that the service may send messages to: see "
+            "[sending.md](/usr/share/doc/cx/doc/agents/sending.md)."},
     {"certificate", CX_TYPE_PATH, .read = read_own_path, .derived = "required",
      .doc = "Where the certificate is written. With `sends_to` it may be left out: it is then "
             "`/etc/caxton-senders/SERVICE/service.crt`."},

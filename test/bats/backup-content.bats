@@ -189,8 +189,8 @@ END
     assert_equal "$(cd out/config && find . -type f | sort | xargs)" './config.yaml ./release.pub ./wiki/notes'
 }
 
-@test "the examples of doc/backup-format.md are what a backup and a prune store" {
+@test "the examples of doc/contributing/backup-format.md are what a backup and a prune store" {
     need age zstd minisign strace
     /usr/bin/python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.a", b"")' "$BATS_TEST_TMPDIR" || skip "needs extended attributes"
-    TMPDIR=$BATS_TEST_TMPDIR "$CX_ROOT/test/format-examples.py" "$CX_ROOT/doc/backup-format.md"
+    TMPDIR=$BATS_TEST_TMPDIR "$CX_ROOT/test/format-examples.py" "$CX_ROOT/doc/contributing/backup-format.md"
 }

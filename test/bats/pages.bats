@@ -11,7 +11,7 @@ declare -gA run_elsewhere=(
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
     ["doc/moving.md"]=test/journeys/move.bats
-    ["doc/programs.md"]=test/journeys/alerts.bats
+    ["doc/reference/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats
     ["doc/reference/jobs.md"]=test/services/cron-line.bats
@@ -22,6 +22,7 @@ declare -gA run_elsewhere=(
     ["doc/reference/services.md"]=test/journeys/backup-stop.bash
     ["doc/reference/settings.md"]=test/journeys/settings.bats
     ["doc/upgrading.md"]=test/journeys/install.bats
+    ["doc/your-server.md"]=test/journeys/your-server.bats
 )
 
 # as_installed CMD…: runs it where node-1's configuration is /etc/caxton, as after an installation. What it changes in /etc and
@@ -70,10 +71,10 @@ need_installed() {
     assert_output --partial "$page:3: sleep 1000: exit status 124"
 }
 
-@test "doc/reference/agents.md works as it stands" {
+@test "doc/agents/reference.md works as it stands" {
     move_host_folders
     moved+="; s,/srv/reports,$BATS_TEST_TMPDIR/folder/files,g; s,-o caxton-agents,-m 777,"
-    run_page doc/reference/agents.md --nodes 1 --no-watch
+    run_page doc/agents/reference.md --nodes 1 --no-watch
     run cat "$BATS_TEST_TMPDIR/page.log"
     local reply
     for reply in HELLO 6 'Hello Ann, from node-1'; do
@@ -82,8 +83,8 @@ need_installed() {
     gzip -t "$BATS_TEST_TMPDIR/folder/files/report.gz"
 }
 
-@test "doc/api.md works as it stands: curl sends a message and gets the reply" {
-    run_page doc/api.md --nodes 1 --no-watch
+@test "doc/agents/api.md works as it stands: curl sends a message and gets the reply" {
+    run_page doc/agents/api.md --nodes 1 --no-watch
     run grep -o '{"message_id".*' "$BATS_TEST_TMPDIR/page.log"
     assert_json '[.status, .reply]' '["done","HELLO"]'
 }
@@ -108,7 +109,7 @@ takes_commands() {
     local page guides
     cd "$CX_ROOT"
     guides=$(sed -n 's,^ *begin_guide \(.*\), doc/\1.md ,p' test/journeys/guides.bats)
-    for page in README.md doc/*.md doc/reference/*.md; do
+    for page in README.md doc/*.md doc/*/*.md; do
         ! grep -nE '^ *```(bash|shell|console)' "$page" || fail "$page: \`\`\`sh is what the tests run"
         grep -qE '^ *```sh' "$page" || continue
         grep -qE "^ *run_page $page( |\$)" "$BATS_TEST_FILENAME" ||
@@ -135,8 +136,8 @@ takes_commands() {
 }
 
 # bats test_tags=long
-@test "doc/benchmarks.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
-    run_page doc/benchmarks.md
+@test "doc/contributing/benchmarks.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
+    run_page doc/contributing/benchmarks.md
     run grep -m 1 '^{' "$BATS_TEST_TMPDIR/page.log"
     assert_json '[.killed, .detected, .false_positives]' '[20,20,0]'
     run grep -xE '[0-9]+' "$BATS_TEST_TMPDIR/page.log"
@@ -154,12 +155,15 @@ takes_commands() {
     printf '%s\n' '# Manual' '## Start' '[a](a.md#its-a-b) [b](a.md#code) [c](c.md)' '## Reference' >doc/README.md
     printf '%s\n' "# It's \`a\`, b" '```' '# code' '```' 'Since 0.1.0.' {1..1200} >doc/a.md
     echo '[a](../a.md)' >doc/reference/b.md
-    echo '"see /usr/share/doc/cx/doc/a.md#gone"' >lib/a.c
+    echo 'This page has moved to [reference/b.md](reference/b.md).' >doc/b.md
+    printf '%s\n' '"see /usr/share/doc/cx/doc/a.md#gone"' '/* doc/a.md, doc/b.md */' 'hint("see a.md");' '"see /usr/share/doc/cx/"' '"doc/a.md"' >lib/a.c
     printf '%s\n' '## 0.1.0' '- '{1..5} '### Other' '- a' '## 0.1.0, again' '### Fixed' '- b' "- $(seq -s ' ' 60)" '## Unreleased' >CHANGELOG.md
     run -1 "$CX_ROOT/test/manual.py" .
     assert_output "doc/README.md: broken link a.md#code
 doc/README.md: broken link c.md
 lib/a.c: broken link doc/a.md#gone
+lib/a.c: doc/b.md has moved
+lib/a.c: a message names a.md without /usr/share/doc/cx/doc/
 doc/reference/b.md: not in doc/README.md
 doc/a.md: 1210 words, over 1200
 doc/a.md: names version 0.1.0
@@ -172,7 +176,7 @@ CHANGELOG.md:12: over 160 characters"
 @test "pages: every scripts/NAME that a page names runs from a checkout" {
     local path paths
     cd "$CX_ROOT"
-    paths=$(grep -ohE '\bscripts/[a-z][a-z-]*' README.md doc/*.md doc/reference/*.md runbooks/*.md | sort -u)
+    paths=$(grep -ohE '\bscripts/[a-z][a-z-]*' README.md doc/*.md doc/*/*.md runbooks/*.md | sort -u)
     for path in $paths; do
         [[ -x $path ]] || fail "$path is missing: link it to ../libexec"
     done

@@ -20,7 +20,7 @@ load node
     run -1 "$CX_ROOT/scripts/reference" --check --from "$source" configuration
     assert_output --partial 'workers is accepted, but not described; copies is described, but not accepted'
     run -1 "$CX_ROOT/scripts/reference" --check --from "$source" limits
-    assert_output --partial 'doc/limits.md is stale'
+    assert_output --partial 'doc/reference/limits.md is stale'
 }
 
 @test "a node accepts each key of an agent's spec in the reference, and has the defaults that it states" {
@@ -29,7 +29,7 @@ load node
     write_node 1
     start_node 1
     # shellcheck disable=SC2016 # the backquotes are Markdown
-    spec=$(sed -n '/^## Agent specs/,$p' "$CX_ROOT/doc/configuration.md" | jq -Rnc '
+    spec=$(sed -n '/^## Agent specs/,$p' "$CX_ROOT/doc/reference/configuration.md" | jq -Rnc '
         reduce (inputs | capture("^[|] `(?<key>[a-z_.]+)` [|][^|]*[|] `(?<default>[^`]*)` [|]")) as $row ({command: ["echo"]};
             setpath($row.key | split("."); $row.default | if test("^[a-z]|[sh]$") and . != "false" then . else fromjson end))')
     run jq '[.[], .limits[]] | length > 15' <<<"$spec"

@@ -50,7 +50,7 @@ recipe_of() {
 @test "cron: of the page's lines only the one that fails sends a mail, with all of its output" {
     local mailbox=$MACHINES/node-1/var/mail/you
     start_postfix node-1
-    follow node-1 doc/programs.md Cron 1 's/^0 6 /* * /' >&2
+    follow node-1 doc/reference/programs.md Cron 1 's/^0 6 /* * /' >&2
     on node-1 systemctl start cron
 
     # Cron closes the session of a job when its mail is sent.

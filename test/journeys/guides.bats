@@ -273,7 +273,7 @@ setup_file() {
 
 # bats test_tags=long
 @test "guides: agents" {
-    begin_guide agents
+    begin_guide agents/agents
     typed node-1 "A work queue for a script"
     typed node-1 "Background jobs" 1 "s,https://example.com,$HOOK,"
     typed node-1 "Send for later, and cancel"
@@ -285,7 +285,7 @@ setup_file() {
 # bats test_tags=long
 @test "guides: sending" {
     local way
-    begin_guide sending
+    begin_guide agents/sending
     typed node-1 "Ask for the certificate"
     typed node-1 "Approve it" 1
     certify_shop "Approve it" 2
@@ -298,7 +298,7 @@ setup_file() {
 # bats test_tags=long
 @test "guides: shared-store" {
     local name preamble
-    begin_guide shared-store
+    begin_guide agents/shared-store
     preamble=$(take_block "Set it up" 1)
     for name in node-{1,2}; do typed "$name" "Set it up" 2; done
     typed node-1 "Set it up" 3
@@ -323,7 +323,7 @@ setup_file() {
     new_machines node-5
     typed node-1 "Another host" | jq -r .token | as_user node-5 'timeout 300 sudo caxton bootstrap --token-file -'
     hand_over node-5 cx.password
-    as_user node-5 "$(block doc/shared-store.md "Set it up" && block doc/shared-store.md "The nodes")"
+    as_user node-5 "$(block doc/agents/shared-store.md "Set it up" && block doc/agents/shared-store.md "The nodes")"
     on node-5 install -D -m 644 /dev/stdin /etc/caxton/services/shop.yaml <<<'certificate: {sends_to: [webhooks], reload: ["true"]}'
     as_user node-1 'sudo caxton security token create --service shop --sends-to webhooks' | jq -r .token |
         as_user node-5 'sudo caxton security certify shop --token-file -'
@@ -410,7 +410,7 @@ setup_file() {
     : >"$HOOKED/received"
     as_user node-3 'timeout 120 sudo caxton jobs start shop.import'
     has_received /import 'www-data --all'
-    follow node-3 doc/sending.md "With curl" 1 "s,https://example.com/,$HOOK/last-order,"
+    follow node-3 doc/agents/sending.md "With curl" 1 "s,https://example.com/,$HOOK/last-order,"
     wait_until 30 has_received /last-order
     wait_until 30 on node-2 runuser -u postgres -- sh -c 'pg_dump -p 5433 cx | grep -e last-order -e "$(printf last-order | od -An -tx1 | tr -d " ")"'
     says "queue send --to resize --text last.jpg --wait 30s" '.reply == "resized last.jpg"'

@@ -122,10 +122,10 @@ ends_within_days() {
 # bats test_tags=night
 @test "readme: the work queue calls the address, also after a failure and from another server" {
     echo 500 >"$HOOKED/status"
-    follow node-1 doc/agents.md "Background jobs" 1 "s,https://example.com/,$HOOK/first," >&2
+    follow node-1 doc/agents/agents.md "Background jobs" 1 "s,https://example.com/,$HOOK/first," >&2
     wait_until 60 grep -q '"/first"' "$HOOKED/received"
     rm "$HOOKED/status"
-    as_user node-3 "$(block doc/agents.md "Background jobs" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
+    as_user node-3 "$(block doc/agents/agents.md "Background jobs" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
 
     wait_until 60 grep -q '"/second"' "$HOOKED/received"
     is_called_again() { (($(grep -c '"/first"' "$HOOKED/received") > 1)); }
@@ -147,13 +147,13 @@ as_shop() {
     refute_output --regexp 'usermod|--operator'
 
     as_user node-1 'sudo caxton edit services/shop --from -' <<<'hosts: [node-2]' >&2
-    follow node-1 doc/sending.md "Ask for the certificate" >&2
-    follow node-1 doc/sending.md "Approve it" 1
+    follow node-1 doc/agents/sending.md "Ask for the certificate" >&2
+    follow node-1 doc/agents/sending.md "Approve it" 1
     as_user node-1 'cat token' | as_user node-2 'cat >token'
-    follow node-2 doc/sending.md "Approve it" 2 >&2
+    follow node-2 doc/agents/sending.md "Approve it" 2 >&2
 
     for way in caxton curl Python; do
-        run --separate-stderr follow node-2 doc/sending.md "With $way" 1 "s,https://example.com/,$HOOK/by-$way,"
+        run --separate-stderr follow node-2 doc/agents/sending.md "With $way" 1 "s,https://example.com/,$HOOK/by-$way,"
         assert_success
         assert_equal "$(jq -sc 'map([.state // .status, .reply != null]) | unique' <<<"$output")" '[["done",true]]'
         grep -q "\"/by-$way\"" "$HOOKED/received"
@@ -165,7 +165,7 @@ as_shop() {
     while read -r method path; do
         [[ "$method $path" == @("POST /api/v1/messages"|"GET /api/v1/messages/{id}"|"POST /api/v1/messages/{id}/cancel") ]] ||
             assert_equal "$method $path $(as_shop "$method" "${path/\{id\}/webhooks}" </dev/null)" "$method $path 403"
-    done < <(sed -n 's/^| `\([A-Z]*\) \(\/[^`]*\)` |.*/\1 \2/p' "$CX_ROOT/doc/api.md")
+    done < <(sed -n 's/^| `\([A-Z]*\) \(\/[^`]*\)` |.*/\1 \2/p' "$CX_ROOT/doc/agents/api.md")
     run -77 as_user node-2 'sudo -u www-data cx-drain enter node-3'
 
     on node-2 cx-ca refresh --services --force >&2
@@ -176,7 +176,7 @@ as_shop() {
 # bats test_tags=night
 @test "sending: no send fails during a rolling restart, each is done once, and all examples get past a stopped node" {
     local sender way sent=$BATS_TEST_TMPDIR/sent
-    as_user node-2 "$(block doc/sending.md "With Python" | sed '/^sent = /,$d')
+    as_user node-2 "$(block doc/agents/sending.md "With Python" | sed '/^sent = /,$d')
 number = 0
 while not pathlib.Path('/run/enough').exists():
     number += 1
@@ -197,7 +197,7 @@ END" >"$sent" 3>&- &
 
     on node-2 systemctl stop caxton
     for way in caxton curl Python; do
-        follow node-2 doc/sending.md "With $way" 1 "s,https://example.com/,$HOOK/past-$way,; s/order-1/order-2/" >&2
+        follow node-2 doc/agents/sending.md "With $way" 1 "s,https://example.com/,$HOOK/past-$way,; s/order-1/order-2/" >&2
         grep -q "\"/past-$way\"" "$HOOKED/received"
     done
     on node-2 systemctl start caxton

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# What doc/shared-store.md promises. node-1 has the CA, node-2 begins as the primary, and node-3 as the standby.
+# What doc/agents/shared-store.md promises. node-1 has the CA, node-2 begins as the primary, and node-3 as the standby.
 # shellcheck disable=SC2016 # scripts for the machines
 # bats file_tags=night
 
 load journey
 
-PAGE=doc/shared-store.md
+PAGE=doc/agents/shared-store.md
 
 setup_file() {
     begin_journey 3

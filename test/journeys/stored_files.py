@@ -1,4 +1,4 @@
-"""Runs on a host, with doc/limits.md on stdin. Fails if a file of cx has no row in "Stored files", or a row's files are too large."""
+"""Runs on a host, with doc/reference/limits.md on stdin. Fails if a file of cx has no row in "Stored files", or a row's files are too large."""
 import fnmatch
 import pathlib
 import re

@@ -206,7 +206,7 @@ page_of() {
 assert_files_within_bounds() {
     local name
     for name in $(living_hosts); do
-        on "$name" python3 -S -c "$(<"$CX_ROOT/test/journeys/stored_files.py")" <"$CX_ROOT/doc/limits.md" || fail "on $name" || return
+        on "$name" python3 -S -c "$(<"$CX_ROOT/test/journeys/stored_files.py")" <"$CX_ROOT/doc/reference/limits.md" || fail "on $name" || return
     done
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/shared-store.md works as it stands. Its two servers are node-1 and node-2 of a local cluster: each has its own /etc, and its
+# doc/agents/shared-store.md works as it stands. Its two servers are node-1 and node-2 of a local cluster: each has its own /etc, and its
 # own folders of PostgreSQL.
 
 load ../bats/common
@@ -41,7 +41,7 @@ start_host() {
 
 # block_of NUMBER: that ```sh block of the page.
 block_of() {
-    awk -v wanted="$1" '/^```/ {is_open = /^```sh$/; number += is_open; next} is_open && number == wanted' "$CX_ROOT/doc/shared-store.md"
+    awk -v wanted="$1" '/^```/ {is_open = /^```sh$/; number += is_open; next} is_open && number == wanted' "$CX_ROOT/doc/agents/shared-store.md"
 }
 
 # on NUMBER SCRIPT: on that host, after the page's first block. Both servers have the port 5433, so each listens on addresses
@@ -78,7 +78,7 @@ stores_are() {
 }
 
 # bats test_tags=long
-@test "doc/shared-store.md works as it stands: set up with verified TLS, a failover, a new standby, a dump" {
+@test "doc/agents/shared-store.md works as it stands: set up with verified TLS, a failover, a new standby, a dump" {
     local number
     local-cluster up --nodes 2 --base "$CX_NETWORK"
     eval "$(local-cluster env node-1)"

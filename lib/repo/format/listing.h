@@ -1,4 +1,4 @@
-/* Listings: the entries of a directory, one line of JSON each (doc/backup-format.md).
+/* Listings: the entries of a directory, one line of JSON each (doc/contributing/backup-format.md).
  *
  * The reader takes exactly what the writer writes. A listing is hostile even when it is signed. Pure: no I/O. */
 #pragma once

@@ -1,4 +1,4 @@
-/* The manifest of a backup: what it is, and where its content is (doc/backup-format.md).
+/* The manifest of a backup: what it is, and where its content is (doc/contributing/backup-format.md).
  *
  * A document from outside until its signature was checked, and hostile even then (a node can be
  * stolen): everything is bounded and validated when it is parsed.

@@ -1,4 +1,4 @@
-/* Pieces, and the packs that hold them: doc/backup-format.md. Pure: no I/O. */
+/* Pieces, and the packs that hold them: doc/contributing/backup-format.md. Pure: no I/O. */
 #pragma once
 
 #include "repo/format/segment.h"

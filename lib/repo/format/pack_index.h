@@ -1,4 +1,4 @@
-/* An index: which pieces are in which pack (doc/backup-format.md). Pure: no I/O. */
+/* An index: which pieces are in which pack (doc/contributing/backup-format.md). Pure: no I/O. */
 #pragma once
 
 #include "repo/format/pack.h"

@@ -1,4 +1,4 @@
-/* Pruning format 2, beside backups that are under way: "Backups beside prune" in doc/backup-format.md. */
+/* Pruning format 2, beside backups that are under way: "Backups beside prune" in doc/contributing/backup-format.md. */
 #include <string.h>
 
 #include "base/map.h"

@@ -1,4 +1,4 @@
-/* Makes a backup (doc/backup-format.md). A first pass walks the components and captures databases as snapshots. A second one
+/* Makes a backup (doc/contributing/backup-format.md). A first pass walks the components and captures databases as snapshots. A second one
  * reads the files, and stores the pieces that a destination lacks. Then the manifest is signed. Streams are stored before anything
  * is walked, so each file that a dump names is found.
  *

@@ -7,7 +7,7 @@
  * virtual network, the fuzzers feed bytes.
  *
  * Protocol: memberlist as Debian's serf 0.9.4 speaks it, with Lifeguard; section numbers in the
- * sources (13.2) are those of doc/gossip-protocol.md.
+ * sources (13.2) are those of doc/contributing/gossip-protocol.md.
  *
  * Pure: no clock, no system calls; randomness is in the options. Nothing that comes from outside
  * makes an input fail: what is malformed, forged or too much is dropped, counted (status.refused)
