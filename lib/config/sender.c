@@ -62,5 +62,5 @@ bool cx_advise_sender(cx_err *err)
 {
     return cx_hint(err, "a program needs a sender's certificate: `certificate: {sends_to: [AGENT], "
                         "owner: USER}` in its service file, then sudo caxton security "
-                        "certify; see doc/sending.md. A person uses sudo");
+                        "certify; see /usr/share/doc/cx/doc/agents/sending.md. A person uses sudo");
 }

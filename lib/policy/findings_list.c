@@ -269,7 +269,8 @@ void cx_findings_list(const cx_config *config, const json_t *entry, const char *
     before = json_array_size(list);
     /* The other cluster's backups and prunes explain the further findings, whose advice would mislead. */
     if (add_refusal(&listing, "revoked", "a second cluster seems to use",
-                    "Follow \"A second cluster\" in reference/recovery.md, then", "records"))
+                    "Follow /usr/share/doc/cx/doc/reference/recovery.md#a-second-cluster, then",
+                    "records"))
         return;
     add_gone(&listing);
     if (cx_findings_is_emptied(entry))

@@ -84,7 +84,7 @@ install_copy_version() {
     [[ $4 != rollback && $version != "$2" ]] && is_service_version "$version" || return 0
     [[ $first == "$2" ]] || same_version "$version" "$first" || fail_step "$1 has made $version of $2, but the first instance $first"
     record "$phase" version progress "$(jq -nc --arg version "$version" '{version: $version}')"
-    [[ $version != "$3" ]] || say "$1 reports $version as before, so a rollback would change nothing: see reference/changes.md"
+    [[ $version != "$3" ]] || say "$1 reports $version as before, so a rollback would change nothing: see /usr/share/doc/cx/doc/reference/changes.md"
 }
 
 # ---- before the first copy goes out

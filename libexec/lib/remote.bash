@@ -344,7 +344,7 @@ host_key_problem() {
     if [[ -n ${host_of[$1]-} ]]; then
         echo "$1: ssh does not know the host key of $address, or the key has changed: run \`ssh $address\` to see and accept it"
     elif [[ $first_contact == no_login ]]; then
-        echo "$1: $(tail -n 1 "$2") (if only root has an ssh key for that host, use sudo; see \"Set up ssh\" in reference/changes.md)"
+        echo "$1: $(tail -n 1 "$2") (if only root has an ssh key for that host, use sudo; see /usr/share/doc/cx/doc/reference/changes.md#set-up-ssh)"
     elif [[ $first_contact == no_proof ]]; then
         echo "$1: $(tail -n 1 "$2") (if you are sure that it is: \`ssh -o HostKeyAlias=$1 $address\` lets you accept its host key)"
     else

@@ -561,7 +561,7 @@ print_last_incident() {
 # shellcheck disable=SC2120 # the argument is optional
 run_runbook() {
     $has_parsed || parse_options "${script_arguments[@]}"
-    declare -F detect >/dev/null || give_up invalid "$script has no function detect" "runbooks.md of the manual shows a whole runbook"
+    declare -F detect >/dev/null || give_up invalid "$script has no function detect" "/usr/share/doc/cx/doc/runbooks.md shows a whole runbook"
     check_arguments "$@"
     resumed=false messages_after=null first_wrong=()
     if [[ ${option[phase]} == post_incident ]]; then

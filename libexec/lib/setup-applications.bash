@@ -70,7 +70,7 @@ watch_applications() {
         if [[ ${#addresses[@]} != 0 && $hosts == "[\"$node\"]" ]]; then
             [[ $written == "${addresses[*]}" ]] || add_application "$check-app" "$url" "${addresses[@]}"
         elif [[ -z $written ]]; then
-            tell "The check of $url does not see the application behind it. Give that a service file for its own host: see services.md."
+            tell "The check of $url does not see the application behind it. Give that a service file for its own host: see /usr/share/doc/cx/doc/services.md"
         fi
     done
 }

@@ -55,7 +55,7 @@ tell_copy_commands() {
     local node command
     $is_moving && ! is_dry_run || return 0
     for node in $(cluster_nodes | ids_only); do
-        [[ -v old_storage[$node] ]] || note_problem "$node did not answer, so its earlier backups stay behind: see backup-storage.md"
+        [[ -v old_storage[$node] ]] || note_problem "$node did not answer, so its earlier backups stay behind: see /usr/share/doc/cx/doc/backup-storage.md"
     done
     find_new_storage
     for node in $living_nodes; do

@@ -16,7 +16,7 @@
 # - another action sends the alert in its place: the first in this file that works, at last the log;
 # - the receiver is tried again every few minutes, and notified of what still fires as soon as it works.
 # More alerts are built in: for the host, services, agents, watchers, backups, renewals, timers and files that can't be
-# loaded. doc/checks.md lists all alerts, and which of them page. They are replaced and disabled by name, too.
+# loaded. /usr/share/doc/cx/doc/reference/checks.md lists all alerts, and which of them page. They are replaced and disabled by name, too.
 alerts:
   critical:
     - name: cluster_split_brain

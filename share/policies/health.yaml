@@ -6,7 +6,7 @@
 #     critical: < 95%
 # Beyond the thresholds of this file, CPU, memory and agents only warn, and so does the disk up to 95%.
 # Beyond a threshold in your own file, a check is critical.
-# The host's file systems, units, memory, RAID and clock are checked without being listed (doc/hosts.md).
+# The host's file systems, units, memory, RAID and clock are checked without being listed (/usr/share/doc/cx/doc/hosts.md).
 # node_health switches them off by `disabled`, and leaves single ones out by `ignore_mounts` and `ignore_units`.
 health_checks:
   cluster_health:

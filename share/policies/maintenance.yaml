@@ -7,7 +7,7 @@
 #   certificates: {before_expiry: 30d, renew: true}     # due when so near their end; renewed then
 #   goals: {rpo: 2h, rto: 1h}                           # what the drill is measured by
 #   report_retention: 400d
-# Off unless you add it (doc/patching.md): a window in which the hosts install updates, one at a time.
+# Off unless you add it (/usr/share/doc/cx/doc/patching.md): a window in which the hosts install updates, one at a time.
 #   patching: {days: [sunday], time: 03:00, duration: 3h, reboot: when_needed, watch: 2m}
 # It also takes origins: [security], exclude: [PACKAGE], and the commands before and after.
 maintenance:

@@ -1,4 +1,4 @@
-# A project of Docker Compose. `caxton service discover` fills this in; compose.md of the manual explains it.
+# A project of Docker Compose. `caxton service discover` fills this in; /usr/share/doc/cx/doc/compose.md explains it.
 unit: compose-project@my-app.service
 user: root
 ready_within: 2m

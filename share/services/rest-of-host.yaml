@@ -1,3 +1,3 @@
-# Every file of each host that no package and no other backup brings back. whole-host.md of the manual explains it.
+# Every file of each host that no package and no other backup brings back. /usr/share/doc/cx/doc/whole-host.md explains it.
 backup:
   rest_of_host: true

@@ -17,7 +17,7 @@ def describe_container:
     (.unit | if . == "" then null else checked("unit"; "\\A\\w[\\w@.:-]*[.]service\\z") end) as $unit
     | ["--\(.kind)", (.name | as_name), (.database | checked("database"; "\\A(postgresql|mariadb)\\z"))] as $words
     | ($words + ["--data=\(.directory | as_path)"]) as $with_data
-    | "# The database in the container \(.name); databases.md of the manual explains this file.", "user: root", "backup:", "  streams:",
+    | "# The database in the container \(.name); /usr/share/doc/cx/doc/databases.md explains this file.", "user: root", "backup:", "  streams:",
       "    all.sql:",
       ({save: $words, load: ($with_data + ["--unit=\($unit | values)"]), drill: $with_data} | to_entries[]
        | "      \(.key): [/usr/share/cx/services/compose, \([.key] + .value | words)]"),
@@ -46,7 +46,7 @@ def describe_project:
 
     | ($template | rtrimstr("\n") / "\n  streams:\n" | map(. / "\n")) as [$head, $stream]
     | [($head[]
-        | if startswith("#") then "# The project \($project) of Docker Compose; compose.md of the manual explains this file."
+        | if startswith("#") then "# The project \($project) of Docker Compose; /usr/share/doc/cx/doc/compose.md explains this file."
           elif startswith("  paths:") then ($paths | list("paths")), $left_out[]
           elif startswith("  exclude:") then $exclude | list("exclude")
           else fill($names + {"--directory=/srv/my-app, db, web": ($options | words), "stop: false": "stop: \($stops)"})
