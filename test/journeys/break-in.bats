@@ -85,7 +85,7 @@ type_recovery() {
     type_recovery doc/disaster-recovery.md "The one command" --data-only
     reply "[y/N]" y # all hosts are lost
     await_end
-    assert_regex "${output##*$'\n'}" " 7946, 8080, 8443, 9181\\. .*doc/install.md#ports"
+    assert_regex "$output" " 7946, 8080, 8443, 9181\\. .*doc/install.md#ports"
     on node-3 docker exec app-added-1 true
     run -1 on node-3 sh -c 'ls /dev/shm | grep cx-'
 }

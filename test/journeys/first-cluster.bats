@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/first-cluster.md, typed in a terminal of 80 columns with umask 077. node-9 is a plain SFTP server. Each test has new hosts.
+# doc/first-cluster.md after the set-up of doc/your-server.md, typed in a terminal of 80 columns with umask 077. node-9 is a plain SFTP server. Each test has new hosts.
 # shellcheck disable=SC2016 # scripts for the machines
 # bats file_tags=long
 
@@ -7,6 +7,7 @@ load journey
 load terminal
 
 page=doc/first-cluster.md
+tutorial=doc/your-server.md
 export USER_UMASK=077
 
 setup_file() {
@@ -22,7 +23,7 @@ setup_file() {
 
 # reply_as_told QUESTION [ANSWER]: the tutorial names that question.
 reply_as_told() {
-    grep -qF "| \`$1\` |" "$CX_ROOT/$page" || fail "the tutorial lacks the question $1"
+    grep -qF "| \`$1\` |" "$CX_ROOT/$tutorial" || fail "the tutorial lacks the question $1"
     reply "$@"
 }
 
@@ -45,7 +46,7 @@ make_hosts() {
     for name in node-1 "$@"; do
         on "$name" tee -a /etc/hosts <<<'10.0.0.254 ntfy.example.org'
     done
-    enter node-1 "$(block "$page" "Make the cluster")"
+    enter node-1 "$(block "$page" "Add hosts")"
     await_end
     assert_output --partial "sudo caxton setup"
     join_line=$(grep -o 'echo cxj1.*' <<<"$output")
@@ -103,7 +104,7 @@ has_received() {
 # The status may warn of the CPUs, which the machines share with other tests.
 keep_kit() {
     as_user node-1 'cat recovery-kit.age' >"$BATS_TEST_TMPDIR/kit"
-    enter node-1 "$(block "$page" "Keep the kit") || [ \$? = 1 ]"
+    enter node-1 "$(block "$tutorial" "Keep the kit") || [ \$? = 1 ]"
     await_end
     refute_output --partial recovery-kit.age
 }
@@ -125,7 +126,7 @@ bring_back() {
 
 @test "first cluster: one host pages and is recoverable after two commands, and comes back from its kit" {
     make_hosts
-    enter node-1 "$(block "$page" "Set it up")"
+    enter node-1 "$(block "$tutorial" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:1/topic
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
     await_question "Heartbeat [none]:"
@@ -146,7 +147,7 @@ bring_back() {
 
 @test "first cluster: three hosts are recoverable after four commands; the loss of the first pages, and it comes back" {
     make_hosts node-2 node-3
-    enter node-1 "$(block "$page" "Set it up")"
+    enter node-1 "$(block "$tutorial" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/interrupted
     reply_as_told "Heartbeat [none]:"
     name_storage
@@ -154,7 +155,7 @@ bring_back() {
     reply "Press Enter when it is there:" $'\x03'
     await_end 130
     assert_output --partial "No setting was changed"
-    enter node-1 "$(block "$page" "Set it up")"
+    enter node-1 "$(block "$tutorial" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
     reply_as_told "Heartbeat [none]:"
     name_storage

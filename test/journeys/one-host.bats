@@ -88,8 +88,8 @@ patch_now() {
 }
 
 @test "one host: setup offers the sites of nginx, and takes those that answer" {
-    follow node-1 doc/first-cluster.md "Make the cluster"
-    enter node-1 "$(block doc/first-cluster.md "Set it up")"
+    follow node-1 doc/your-server.md "Start cx"
+    enter node-1 "$(block doc/your-server.md "Set it up")"
     reply "Notify [nobody]:" http://ntfy.example.org:8000/topic
     reply "Heartbeat [none]:" "$HOOK/beat"
     reply "Storage [none]:" sftp://backups@10.0.0.9/~/caxton

@@ -72,7 +72,7 @@ assert_cluster_works() {
 
 @test "ports: bootstrap names those that a stranger reaches, also one that the watcher has chosen" {
     local port ports
-    enter node-1 "$(block doc/first-cluster.md "Make the cluster")"
+    enter node-1 "$(block doc/your-server.md "Start cx")"
     await_end
     assert_equal "ports=$(list_ports node-1)" "$(block doc/install.md Ports | grep ^ports=)"
     assert_regex "$output" " $(list_ports node-1 | sed 's/,/, /g')\\. .*doc/install.md#ports"

@@ -116,27 +116,36 @@ build_server() {
     run_part node-9 "$PARTS" visit 10.0.0.1 >"$BATS_FILE_TMPDIR/visit"
 }
 
-# set_up_server SERVICE…: the tutorial's two commands, with Enter wherever that is an answer. cx is to find these services.
-set_up_server() {
-    local name
-    install_cx node-1
-    put_off_timers node-1
-    follow node-1 doc/first-cluster.md "Make the cluster" >&2
-    enter node-1 "$(block doc/first-cluster.md "Set it up")"
-    reply "Notify [nobody]:"
-    reply "Heartbeat [none]:"
+# answer_storage: with node-9, which gets the key that setup makes.
+answer_storage() {
     reply "Storage [none]:" sftp://backups@10.0.0.9/~/caxton
     reply "[y/N]" y
     reply "[make a new key]:"
     await_question "Press Enter when it is there:"
     grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" >>"$MACHINES/node-9/home/backups/.ssh/authorized_keys"
     reply "Press Enter when it is there:"
-    for name; do reply "Look after $name on node-1? [Y/n]"; done
+}
+
+answer_rest_and_kit() {
     reply_to_all "Save the rest of each host? [Y/n]" # the websites come before it
     reply "Leave out [no more]:"
     reply "Kit [recovery-kit.age]:"
     reply "Passphrase, of 8 characters or more:" 'correct horse'
     reply "The same again:" 'correct horse'
+}
+
+# set_up_server SERVICE…: the tutorial's two commands, with Enter wherever that is an answer. cx is to find these services.
+set_up_server() {
+    local name
+    install_cx node-1
+    put_off_timers node-1
+    follow node-1 doc/your-server.md "Start cx" >&2
+    enter node-1 "$(block doc/your-server.md "Set it up")"
+    reply "Notify [nobody]:"
+    reply "Heartbeat [none]:"
+    answer_storage
+    for name; do reply "Look after $name on node-1? [Y/n]"; done
+    answer_rest_and_kit
     await_end
     assert_output --partial "this server is recoverable"
     refute_output --partial "only what the service files list"

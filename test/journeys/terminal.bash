@@ -5,7 +5,7 @@
 enter() {
     screen=${BATS_TEST_TMPDIR:-$BATS_FILE_TMPDIR}/screen seen_bytes=0
     rm -f "$screen.keys" && mkfifo "$screen.keys" && : >"$screen"
-    as_user "$1" "timeout 600 env --default-signal script -qec $(printf %q "stty cols 80 rows 24; $2") /dev/null" <"$screen.keys" >"$screen" 2>&1 3>&- &
+    as_user "$1" "timeout 600 env --default-signal script --log-timing /var/tmp/timing-\$UID -qec $(printf %q "stty cols 80 rows 24; $2") /dev/null" <"$screen.keys" >"$screen" 2>&1 3>&- &
     terminal=$!
     exec {keyboard}>"$screen.keys"
 }
@@ -41,7 +41,12 @@ await_end() {
     local status=0
     wait "$terminal" || status=$?
     exec {keyboard}>&-
-    output=$(tr -d '\r' <"$screen")
+    output=$(sed 's/\r$//; s/.*\r//; s/\x1b\[K//' "$screen") # without what was written over
     echo "$output"
     assert_equal "$status" "${1:-0}"
+}
+
+# measure_silence NAME: prints the longest time for which the last terminal there has shown nothing new, in whole seconds.
+measure_silence() {
+    cat "$MACHINES/$1"/var/tmp/timing-* | awk '$1 > most {most = $1} END {print int(most)}'
 }

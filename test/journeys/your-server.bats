@@ -1,0 +1,145 @@
+#!/usr/bin/env bats
+# doc/your-server.md, typed in a terminal of 80 columns on the server of parts/shop. It moves to node-2, and comes back on node-3.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash and terminal.bash
+# bats file_tags=long
+
+load servers
+page=doc/your-server.md
+export PARTS=shop
+
+setup_file() {
+    begin_servers
+    start_hook
+    build_server
+    install_cx node-1
+    put_off_timers node-1
+}
+
+# begin_block NAME HEADING [NUMBER [SED]]: the status may warn of the CPUs, which the machines share with other tests.
+begin_block() {
+    enter "$1" "set -e; $(block "$page" "$2" "${3:-1}" | sed -e "${4-}" -e 's/caxton status$/& || [ $? = 1 ]/')"
+}
+
+# end_block NAME: the screen has fitted, and was never silent for long.
+end_block() {
+    await_end
+    (($(grep -v cxj1 <<<"$output" | LC_ALL=C.UTF-8 wc -L) <= 80))
+    (($(measure_silence "$1") <= 10)) || fail "the screen was silent for $(measure_silence "$1") s"
+}
+
+type_block() { # NAME HEADING [NUMBER [SED]]
+    begin_block "$@"
+    end_block "$1"
+}
+
+take_bare_server() { # NAME
+    new_bare_machine "$1" ops
+    install_cx "$1"
+    as_user "$1" 'cat >recovery-kit.age' <"$BATS_FILE_TMPDIR/kit"
+}
+
+assert_shop_serves() { # ADDRESS
+    assert_equal "$(run_part node-9 shop visit "$1")" "$(<"$BATS_FILE_TMPDIR/visit")"
+}
+
+is_recoverable() { # NAME
+    as_user "$1" 'sudo caxton status --json || true' | jq -e '.checks[] | select(.name == "recoverable").status == "ok"'
+}
+
+assert_no_notice() {
+    assert_equal "$(jq -c 'select(.path == "/page").body.title | select(contains("this is a test") | not)' "$HOOKED/received")" ""
+}
+
+@test "your server: two commands make it recoverable, and its notes end" {
+    type_block node-1 "Start cx"
+    assert_equal "$(grep -c '^ok' <<<"$output") $(tail -n 1 <<<"$output")" "2   sudo caxton setup"
+    as_user node-1 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
+    on node-1 sh -c 'head -c 400M /dev/urandom >/srv/film'
+
+    begin_block node-1 "Set it up"
+    reply "Notify [nobody]:" "$HOOK/page"
+    reply "Heartbeat [none]:" "$HOOK/beat"
+    answer_storage
+    answer_rest_and_kit
+    end_block node-1
+
+    assert_output --regexp 'go on if you close this terminal.*this server is recoverable.*backup safety --accept'
+    grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
+    on node-1 rm /srv/film
+    type_block node-1 "Is all well"
+    type_block node-1 "Keep the kit"
+    refute_output --regexp 'delete the backups|recovery kit'
+}
+
+@test "your server: after an outage, the status is well as soon as a backup by hand has ended" {
+    on node-9 chmod 0 /home/backups/caxton
+    run ! on node-1 systemctl start cx-backup cx-backup-services
+    wait_until 60 as_user node-1 'sudo caxton status --json | jq -e "any(.checks[]; .name == \"nginx.backup_age\" and .status != \"ok\")"'
+    on node-9 chmod 700 /home/backups/caxton
+
+    run as_user node-1 'sudo caxton backup now >/dev/null 2>&1; sudo caxton status --json'
+
+    assert_json '[.checks[] | select(.status != "ok").name | select(test("backup|recoverable"))]' '[]'
+}
+
+@test "your server: a change is shown, and a file and a database come back" {
+    local site=/etc/nginx/sites-available/blog.example.org before
+    before=$(date -u +%FT%TZ) # this server had no yesterday
+    on node-1 sh -c "echo '# edited' >>$site; useradd guest"
+    type_block node-1 "What has changed" 1 "s/yesterday/$before/"
+    assert_output --regexp "accounts +\\+guest.*$site"
+
+    type_block node-1 "Get something back" 1 "s/yesterday/$before/"
+    run ! on node-1 grep edited "$site"
+    on node-1 runuser -u shop -- psql -X -d shop -c 'DROP TABLE cards'
+    type_block node-1 "Get something back" 2
+    assert_shop_serves 10.0.0.1
+}
+
+@test "your server: a lost kit is replaced" {
+    begin_block node-1 "If the kit is lost"
+    for _ in 1 2 3; do reply "passphrase of the kit:" 'another horse'; done
+    end_block node-1
+    as_user node-1 'cat recovery-kit.age && rm recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
+}
+
+@test "your server: it moves with the new kit" {
+    local code
+    take_bare_server node-2
+    begin_block node-2 "Move to another server" 1
+    reply "passphrase of the kit:" 'another horse'
+    reply "[y/N]" y
+    end_block node-2
+    begin_block node-1 "Move to another server" 2
+    reply "[y/N]" y
+    end_block node-1
+    code=$(grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output")
+
+    begin_block node-2 "Move to another server" 3 "s/CODE/$code/"
+    reply "passphrase of the kit:" 'another horse'
+    end_block node-2
+
+    assert_output --regexp 'Now point these names at 10.0.0.2:.*shop.example.org$'
+    assert_shop_serves 10.0.0.2
+    power_off node-1
+    wait_until 300 is_recoverable node-2
+}
+
+@test "your server: it is lost and comes back, with a short screen that ends with DNS, and pages nobody" {
+    power_off node-2
+    take_bare_server node-3
+    : >"$HOOKED/received"
+
+    begin_block node-3 "If the server is lost"
+    reply "passphrase of the kit:" 'another horse'
+    reply "[y/N]" y
+    end_block node-3
+
+    assert_shop_serves 10.0.0.3
+    assert_output --regexp 'This host is node-1 again.*What is left to you.*at.*10.0.0.3.*DNS'
+    refute_output --regexp 'Done|skipped|no backup of the node'
+    (($(grep -c '^ok' <<<"$output") <= 12))
+    grep -aE 'install the packages: [0-9]+%, [0-9]+ (s|min) left' "$screen"
+    wait_until 300 is_recoverable node-3
+    assert_no_notice
+}
