@@ -1,14 +1,18 @@
 #include "base/progress.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 enum {
     BAR_EVERY_MS = 200,
     JSON_EVERY_MS = 1000,
-    BAR_WIDTH = 24,
+    ESTIMATE_AFTER_MS = 2000,
+    LONG_SECONDS = 30,
+    BAR_WIDTH = 16,
     LINE_SIZE = 160,
 };
 
@@ -54,24 +58,79 @@ static const char *short_number(double value, char text[16])
     return text;
 }
 
-static void draw_bar(const cx_progress *progress, int64_t now_ms)
+/* A dump has no size before its end, so there may be more than the total. */
+static bool has_total(const cx_progress *progress)
 {
-    char done[16], total[16], rate[16], bar[BAR_WIDTH + 1], line[LINE_SIZE];
+    return progress->total > 0 && progress->done <= progress->total;
+}
+
+/* By the mean rate so far; 0: not known. */
+static double estimate_seconds(const cx_progress *progress, int64_t now_ms)
+{
+    if (!has_total(progress) || progress->done == 0 ||
+        now_ms - progress->started_ms < ESTIMATE_AFTER_MS)
+        return 0;
+    return (double)(progress->total - progress->done) / per_second(progress, now_ms);
+}
+
+static const char *describe_time_left(double seconds, const char *before, char text[40])
+{
+    if (seconds < 1)
+        return "";
+    if (seconds < 100)
+        snprintf(text, 40, "%s%.0f s left", before, seconds);
+    else if (seconds < 100 * 60)
+        snprintf(text, 40, "%s%.0f min left", before, seconds / 60);
+    else
+        snprintf(text, 40, "%s%.1f h left", before, seconds / 3600);
+    return text;
+}
+
+static void draw_bar(cx_progress *progress, int64_t now_ms)
+{
+    static const char advice[] = "\rKeep this terminal open: closing it ends the command.\033[K\n";
+    char done[16], total[16], rate[16], left[40], bar[BAR_WIDTH + 1], line[LINE_SIZE];
+    const double seconds = estimate_seconds(progress, now_ms);
     int filled = get_percent(progress) * BAR_WIDTH / 100;
     int size;
 
+    if (seconds > LONG_SECONDS && !progress->has_advised) {
+        print_line(advice, sizeof advice - 1);
+        progress->has_advised = true;
+    }
     memset(bar, '-', BAR_WIDTH);
     memset(bar, '#', (size_t)filled);
     bar[BAR_WIDTH] = '\0';
     short_number((double)progress->done, done);
     short_number((double)progress->total, total);
     short_number(per_second(progress, now_ms), rate);
-    if (progress->total > 0)
-        size = snprintf(line, sizeof(line), "\r%s [%s] %3d%%  %s/%s  %s/s\033[K", progress->what,
-                        bar, get_percent(progress), done, total, rate);
+    if (has_total(progress))
+        size = snprintf(line, sizeof(line), "\r%s [%s] %3d%%  %s/%s  %s/s%s\033[K", progress->what,
+                        bar, get_percent(progress), done, total, rate,
+                        describe_time_left(seconds, "  ", left));
     else
         size = snprintf(line, sizeof(line), "\r%s %s  %s/s\033[K", progress->what, done, rate);
     print_line(line, size);
+}
+
+/* The watcher makes the file, and removes it when it stops watching. */
+static void tell_watcher(const cx_progress *progress, bool has_ended, int64_t now_ms)
+{
+    const int fd =
+        progress->file == NULL
+            ? -1
+            : open(progress->file, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    char number[16], left[40];
+
+    if (fd < 0)
+        return;
+    if (!has_ended && has_total(progress))
+        dprintf(fd, "%s %d%% of %sB%s\n", progress->what, get_percent(progress),
+                short_number((double)progress->total, number),
+                describe_time_left(estimate_seconds(progress, now_ms), ", ", left));
+    else if (!has_ended)
+        dprintf(fd, "%s %s\n", progress->what, short_number((double)progress->done, number));
+    close(fd);
 }
 
 static void draw_json(const cx_progress *progress, int64_t now_ms)
@@ -100,7 +159,11 @@ static void draw_progress(cx_progress *progress, int64_t now_ms)
 cx_progress cx_progress_start(const char *kind_text, const char *what, int64_t total,
                               int64_t now_ms)
 {
-    cx_progress progress = {.what = what, .total = total, .started_ms = now_ms, .drawn_ms = now_ms};
+    cx_progress progress = {.what = what,
+                            .file = getenv("CX_PROGRESS_FILE"),
+                            .total = total,
+                            .started_ms = now_ms,
+                            .drawn_ms = now_ms};
 
     if (!kind_text || strcmp(kind_text, "auto") == 0)
         progress.kind = isatty(STDERR_FILENO) ? CX_PROGRESS_BAR : CX_PROGRESS_NONE;
@@ -114,8 +177,10 @@ void cx_progress_set(cx_progress *progress, int64_t done, int64_t now_ms)
     int64_t every_ms = progress->kind == CX_PROGRESS_JSON ? JSON_EVERY_MS : BAR_EVERY_MS;
 
     progress->done = done;
-    if (now_ms - progress->drawn_ms >= every_ms)
-        draw_progress(progress, now_ms);
+    if (now_ms - progress->drawn_ms < every_ms)
+        return;
+    draw_progress(progress, now_ms);
+    tell_watcher(progress, false, now_ms);
 }
 
 void cx_progress_end(cx_progress *progress, int64_t now_ms)
@@ -123,5 +188,7 @@ void cx_progress_end(cx_progress *progress, int64_t now_ms)
     draw_progress(progress, now_ms);
     if (progress->kind == CX_PROGRESS_BAR)
         print_line("\n", 1);
+    tell_watcher(progress, true, now_ms);
     progress->kind = CX_PROGRESS_NONE;
+    progress->file = NULL;
 }

@@ -1,5 +1,8 @@
 /* Progress of long work on stderr: a bar on a terminal, NDJSON with --progress json, else nothing.
- * The caller passes the time, so drawing is bounded to a few lines a second. */
+ * The caller passes the time, so drawing is bounded to a few lines a second.
+ *
+ * A script that hides a tool's stderr names an existing file in $CX_PROGRESS_FILE. That then has one line with the share and the
+ * time left, and is empty when the work has ended. */
 #pragma once
 
 #include "base/err.h"
@@ -13,6 +16,8 @@ typedef enum cx_progress_kind {
 typedef struct cx_progress {
     cx_progress_kind kind;
     const char *what; /* "reading", for the bar */
+    const char *file; /* NULL: none */
+    bool has_advised; /* to keep the terminal open */
     int64_t total;    /* 0: unknown */
     int64_t done;
     int64_t started_ms, drawn_ms;

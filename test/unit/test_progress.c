@@ -65,6 +65,20 @@ static void a_bar_is_drawn_a_few_times_a_second_and_ends_its_line(void **state)
     assert_int_equal(text[strlen(text) - 1], '\n');
 }
 
+static void a_bar_has_the_time_left_and_advises_once_if_that_is_long(void **state)
+{
+    CX_AUTO(cx_free) char *brief = watch("none", CX_PROGRESS_BAR, 1000000);
+    CX_AUTO(cx_free) char *long_one = watch("none", CX_PROGRESS_BAR, 61000000);
+    const char *advice = strstr(long_one, "Keep this terminal open");
+
+    (void)state;
+    assert_non_null(strstr(brief, "50%  500.0k/1.0M  100.0k/s  5 s left"));
+    assert_null(strstr(brief, "terminal"));
+    assert_non_null(strstr(long_one, "10 min left"));
+    assert_non_null(advice);
+    assert_null(strstr(advice + 1, "Keep this terminal open"));
+}
+
 static void without_a_total_there_is_no_percentage(void **state)
 {
     CX_AUTO(cx_free) char *text = watch("none", CX_PROGRESS_BAR, 0);
@@ -86,6 +100,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(json_is_a_line_a_second),
         cmocka_unit_test(a_bar_is_drawn_a_few_times_a_second_and_ends_its_line),
+        cmocka_unit_test(a_bar_has_the_time_left_and_advises_once_if_that_is_long),
         cmocka_unit_test(without_a_total_there_is_no_percentage),
         cmocka_unit_test(none_is_nothing),
     };

@@ -30,8 +30,9 @@ typedef struct restore_present_entry {
 typedef struct restore_present {
     restore_present_entry *entries; /* one for each of the index, once they are tracked */
     size_t count;
-    cx_map *unchanged;     /* those that stay in place, by their path in the backup */
-    int64_t fetched_bytes; /* of the files that must be fetched */
+    cx_map *unchanged;          /* those that stay in place, by their path in the backup */
+    int64_t fetched_bytes;      /* of the files that must be fetched */
+    int64_t fetched_file_bytes; /* the same without the dumps */
 } restore_present;
 
 /* Gives each of so many entries a state of its own, at first RESTORE_TO_FETCH. Without that, all are fetched. */

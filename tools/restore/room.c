@@ -124,6 +124,7 @@ bool restore_check_room(const cx_run *run, restore_job *job, const cx_scratch *d
     CX_AUTO(free_disks) struct disks disks = {0};
 
     add_places(job, &disks);
+    job->present.fetched_file_bytes = job->present.fetched_bytes;
     if (dumps != NULL)
         add_dumps(job, dumps, &disks);
     for (size_t i = 0; i < disks.count; i++)

@@ -65,15 +65,6 @@ static const cx_option options[] = {
     {0},
 };
 
-static int64_t stored_bytes(const restore_job *job)
-{
-    int64_t bytes = 0;
-
-    for (size_t i = 0; i < job->components.count; i++)
-        bytes += cx_manifest_find(job->backup->manifest, job->components.items[i])->stored_bytes;
-    return bytes;
-}
-
 /* After a failure. What the caller says is why the restore failed. */
 static void start_node_again(const cx_run *run, const struct run_options *option,
                              const restore_job *job, bool *started)
@@ -163,15 +154,14 @@ static bool stage_folders(cx_run *run, const struct run_options *option, restore
                           cx_err *err)
 {
     const int64_t missing = restore_count_missing(job->backup);
-    const bool fetches_all =
-        !restore_is_partial(job) && job->backup->view.used == 1 && job->progress.done == 0;
 
     job->progress = cx_progress_start(run->quiet ? "none" : option->progress, "restoring",
-                                      fetches_all ? stored_bytes(job) : 0, cx_now_ms());
+                                      job->present.fetched_file_bytes, cx_now_ms());
     if (!restore_make_stages(job, err))
         return false;
     if (!restore_fill_stages(job, err))
         return restore_keep_stages(job, err);
+    job->progress.done = job->progress.total; /* hard links and lost files have no bytes */
     cx_progress_end(&job->progress, cx_now_ms());
     if (missing > 0)
         cx_remark(run,

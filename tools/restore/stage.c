@@ -152,6 +152,11 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     return cx_extract_begin(restoring->current, &moved, err);
 }
 
+static void add_progress(restore_job *job, int64_t bytes)
+{
+    cx_progress_set(&job->progress, job->progress.done + bytes, cx_now_ms());
+}
+
 static bool write_data(void *arg, cx_bytes piece, cx_err *err)
 {
     struct restoring *restoring = arg;
@@ -167,6 +172,7 @@ static bool write_data(void *arg, cx_bytes piece, cx_err *err)
                      cx_path_join(restoring->place->inside, restoring->path));
     restoring->is_at_start = false;
     restoring->job->resume.staged_bytes += (int64_t)piece.size;
+    add_progress(restoring->job, (int64_t)piece.size);
     return cx_extract_data(restoring->current, piece, err);
 }
 
@@ -175,6 +181,8 @@ static bool write_hole(void *arg, int64_t size, cx_err *err)
     struct restoring *restoring = arg;
 
     restoring->is_at_start = false;
+    if (restoring->current != NULL)
+        add_progress(restoring->job, size);
     return restoring->current == NULL || cx_extract_hole(restoring->current, size, err);
 }
 
@@ -305,13 +313,6 @@ static bool is_wanted(const cx_content_entry *entry, void *arg)
     return restore_wants(restoring->job, entry->path) ||
            cx_map_get(restoring->job->stand_ins, entry->path) != NULL ||
            (entry->kind == CX_TAR_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
-}
-
-static void add_progress(void *arg, int64_t stored_bytes)
-{
-    cx_progress *progress = arg;
-
-    cx_progress_set(progress, progress->done + stored_bytes, cx_now_ms());
 }
 
 static void note_head(void *arg, const cx_content_head *head)
@@ -477,8 +478,6 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         .filter_arg = &restoring,
         .first = job->share.first,
         .sink = &sink,
-        .passed = add_progress,
-        .passed_arg = &job->progress,
         .lost = note_lost,
         .lost_arg = &restoring,
         .head = &job->resume.head,
@@ -492,6 +491,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
             return false;
     if (!restore_take_earlier(job, restoring.extracts, err))
         return false;
+    job->progress.total -= job->progress.total > 0 ? job->resume.staged_bytes : 0;
     choose_entries(&restoring);
     job->folders = job->folders ?: cx_map_open();
     for (size_t i = 0; i < job->components.count; i++) {

@@ -114,6 +114,9 @@ static const char *const snapshot_order[] = {"message_queues", "agent_registry"}
 
 static bool walk_parts(struct create *create, cx_err *err)
 {
+    create->search = cx_progress_start(create->spec->progress, "finding files", 0, cx_now_ms());
+    if (create->search.kind == CX_PROGRESS_JSON) /* programs expect bytes */
+        create->search.kind = CX_PROGRESS_NONE;
     for (size_t i = 0; i < CX_COUNT(snapshot_order); i++)
         for (size_t j = 0; j < create->part_count; j++)
             if (strcmp(create->parts[j].component->name, snapshot_order[i]) == 0 &&

@@ -42,7 +42,8 @@ struct create {
     uint32_t snapshots;
     int64_t total_bytes;
     cx_progress progress;
-    int lock_fd; /* of the cache */
+    cx_progress search; /* counts the files of the walk; `progress` writes over its line */
+    int lock_fd;        /* of the cache */
 };
 
 /* ---- create_walk.c */

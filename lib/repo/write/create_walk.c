@@ -236,6 +236,8 @@ static bool add_item(struct walking *walking, const cx_walk_entry *entry, uint32
     if (cx_walk_type(entry->kind) == S_IFREG)
         note_file(walking, entry->path);
     part->files += entry->kind == CX_TAR_FILE;
+    if (entry->kind == CX_TAR_FILE && walking->create->search.what != NULL)
+        cx_progress_set(&walking->create->search, walking->create->search.done + 1, cx_now_ms());
     compare_early(walking, &item);
     if (entry->kind == CX_TAR_FILE && !prepare_file(walking, &item, err))
         return false;
