@@ -16,8 +16,8 @@ invite() {
         status: "ok", detail: {command: "echo \(.token) | sudo caxton bootstrap --token-file -", hosts, expires_at}, $changed}' <<<"$answer"
 }
 
-# print_next_steps: for a person at the terminal.
-print_next_steps() {
+# print_host: for a person at the terminal.
+print_host() {
     local cluster members
     cluster=$(cx-config get cluster --raw)
     members=$(cx-gossip members --status alive --json 2>/dev/null | jq .count) || members=1
@@ -45,9 +45,12 @@ print_next_steps() {
     elif jq -e .id "$scratch/settings" >/dev/null 2>&1; then
         echo "  its settings          version $(jq .version "$scratch/settings"): sudo caxton config status"
     fi
+}
+
+print_next_command() {
     follows_settings || return 0
     if ! has_backups; then
-        printf '\n%s\n' "Next, when all hosts have joined, set up alerts and backups on the first host:" "  sudo caxton setup"
+        printf '\n%s\n' "Next, set up alerts and backups$($is_seed || echo " on the first host"). If more hosts are to join, add them first." "  sudo caxton setup"
     elif ! $is_seed; then
         printf '\n%s\n' "Next, let cx find this host's databases and websites. On the first host:" "  sudo caxton setup"
     fi
@@ -57,7 +60,8 @@ print_next_steps() {
 print_invitation() {
     [[ -n $invitation ]] || return 0
     echo
-    echo "To add up to ${option[hosts]} hosts within an hour, install the package on each, and run:"
+    echo "Only if you have more hosts: to add up to ${option[hosts]} within an hour, install the"
+    echo "package on each, and run:"
     echo
     echo "  $invitation"
 }

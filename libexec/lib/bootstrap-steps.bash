@@ -26,6 +26,11 @@ declare -A step_titles=(
     [tell_hosts]="tell the hosts the CA's address"
     [set_up_timers]="set up the timers"
 )
+# shellcheck disable=SC2034 # print_step reads them
+folded_steps=(verify_certificates verify_data_directories initialize_seed_node discover_seed_nodes set_tags give_certificate opt_in join_group
+    start_node wait_for_quorum start_ca end_removal synchronize_state record_backup_key take_settings verify_cluster_health run_smoke_tests)
+# shellcheck disable=SC2034
+fold_end=set_up_timers fold_title="start cx on this host, and test it"
 shown_failure=""
 declare is_new
 
@@ -35,7 +40,7 @@ show_step() {
     local record_phase name result reason line
     if is_on_terminal; then
         $is_new || step_titles[initialize_seed_node]="check the cluster and its CA"
-        [[ $1 == *'"status":"done"'* ]] || print_step "$1" # bootstrap has last words of its own
+        print_step "$1"
         return 0
     fi
     IFS=$'\037' read -r record_phase name result reason < <(jq -r '[.phase, .step, .status, (.detail | strings | gsub("[[:cntrl:]]"; " "))]

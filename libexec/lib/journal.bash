@@ -13,7 +13,7 @@ write_pid "$scratch/pid.new"
 exec {scratch_lock}<"$scratch/pid.new"
 flock "$scratch_lock"
 mv "$scratch/pid.new" "$scratch/pid"
-trap 'rm -rf "$scratch"' EXIT
+trap 'pause_ticker; rm -rf "$scratch"' EXIT
 
 # A run may replace cx by another release. So the cx-runs that belongs to this library stays open.
 runs_program=""
@@ -257,6 +257,7 @@ on_exit() {
     local status=$1 reason="" place=${step:+ at $step}${node:+ on $node} code="" hint="" next_step=""
     trap '' INT TERM HUP
     trap - EXIT
+    pause_ticker
     if [[ -n ${ended-} || $status == 0 ]]; then
         release_host
         rm -rf "$scratch"

@@ -181,6 +181,7 @@ is_on_terminal() {
 
 # can_ask: true when a person at a terminal can answer `ask`.
 can_ask() {
+    pause_ticker
     [[ -t 0 && (-t 2 || -n ${CX_TERMINAL-}) ]]
 }
 

@@ -159,7 +159,7 @@ list_open_ports() {
 
 # print_open_ports LIST: for a person.
 print_open_ports() {
-    jq -r 'select(length > 0) | "\nOpen ports: \(map(tostring) | join(", ")). For a firewall, see doc/install.md#ports"' <<<"$1"
+    jq -r 'select(length > 0) | "\nOpen ports: \(map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"' <<<"$1"
 }
 
 # ---- ports that are taken

@@ -21,6 +21,7 @@ explain() {
 
 # prompt TEXT [-s]: sets reply. -s hides what is typed.
 prompt() {
+    pause_ticker
     reply=$(use_terminal && read -r "${@:2}" -p "$1" line && echo "x${line%$'\r'}") || exit 130
     reply=${reply#x}
     [[ -z ${2-} ]] || tell ""

@@ -3,8 +3,14 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/ticker.bash"
 
 declare -gA step_titles # for steps whose names say too little
+# A script that ends with a page of its own may fold cx's own steps into one line, which is shown when the step `fold_end` has ended.
+# Each of its steps then has a line while it is at work, and a skipped one only if it says why. --verbose shows them all.
+folded_steps=()
+export -n fold_end="" fold_title=""
 shown_texts=()
 has_shown_failure=false
 
@@ -46,10 +52,25 @@ print_news() {
     [[ -z $news ]] || print_labeled "$1" "$news"
 }
 
+# is_folded PHASE STEP STATUS TEXT: true if this record gets no line of its own.
+is_folded() {
+    [[ -n $fold_title ]] || return 1
+    case $1/$3 in
+        run/done) ;;
+        run/* | */failed) return 1 ;;
+        */started) tick "${step_titles[$2]-${2//_/ }}" ;;
+        *)
+            ! ${option[verbose]} || return 1
+            [[ $2 != "$fold_end" ]] || print_labeled "${3/skipped/ok}" "$fold_title"
+            if [[ $3 == skipped ]]; then [[ -z $4 ]]; else [[ " ${folded_steps[*]} $fold_end " == *" $2 "* ]]; fi
+            ;;
+    esac
+}
+
 # print_step RECORD: a runbook has a function print_runbook_step, which is true for the steps that it has dealt with.
 print_step() {
     local part name result where is_changed text title
-    [[ $1 != *'"status":"started"'* || $1 == *monitor_canary* ]] || return 0
+    [[ $1 != *'"status":"started"'* || $1 == *monitor_canary* || -n $fold_title ]] || return 0
     IFS=$'\037' read -r part name result where is_changed text < <(jq -r '
         def facts: [to_entries[] | select(.value | strings != "") | "\(.key) \(.value)"] | join(", ");
         (.phase == "run") as $is_result
@@ -57,6 +78,7 @@ print_step() {
            (.detail | (objects | .text // .summary // (if $is_result then . else {version, from, to, command} end | facts)) // . | strings)]
         | map(tostring | gsub("[[:cntrl:]]"; " ")) | join("\u001f")' <<<"$1")
     ! declare -F print_runbook_step >/dev/null || ! print_runbook_step "$part/$name/$result" "$text" || return 0
+    ! is_folded "$part" "$name" "$result" "$text" || return 0
     title=${step_titles[$name]-${name//_/ }}
     [[ $name != monitor_canary* ]] || title="watch the canary${option[canary_duration]:+ for ${option[canary_duration]}}"
     [[ $title == *"$where"* || $where == "${option[node_id]-}" ]] || title="$where: $title"

@@ -1,12 +1,28 @@
 # terminal.bash: fits text to the width of a terminal, by the rules of lib/cli/terminal.h; sourced by options.bash and caxton.
 # shellcheck shell=bash
 
-declare typed_name # from common.sh
+declare typed_name  # from common.sh
+export -n ticker="" # the directory of ticker.bash, once it has been started
+
+# erase_tick: makes room for a line that stays.
+erase_tick() {
+    [[ -n $ticker && -e $ticker/drawn ]] || return 0
+    rm -f "$ticker/drawn"
+    printf '\r\033[K' >&2 || true # the terminal may be gone
+}
+
+# pause_ticker: for a question, or the result.
+pause_ticker() {
+    [[ -n $ticker && -d $ticker ]] || return 0
+    : >"$ticker/title"
+    erase_tick
+}
 
 # fit: copies stdin to stdout. For a terminal it breaks long lines at blanks.
 fit() {
     local columns
     [[ -t 1 ]] || { cat && return 0; } || return 1
+    erase_tick
     { columns=$(stty size <&3 2>/dev/null) || columns=0; } 3>&1
     columns=${columns##* }
     break_lines $((columns == 0 ? 80 : columns < 40 ? 40 : columns)) 2

@@ -32,6 +32,7 @@ export -n deadline_option=""  # --timeout, unless the script keeps that time its
 export -n repeating_option="" # an option whose values may have commas, and are collected in repeated_values
 repeated_values=()
 export -n dash_at="" dash_key="" # where in script_arguments a `-` stands for ids, and of which option; see take_ids
+export -n progress_file=""       # see ticker.bash; a script may choose it before its first tick, and then removes it
 export -n reply=""               # see ask
 declare -A id_kind_of=()         # see again.bash
 export -n script_arguments option given bare_value repeated_values arguments dry id_form typed_name id_kind_of

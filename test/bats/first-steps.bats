@@ -60,16 +60,16 @@ well() {
     assert_equal "$(jq -c 'select(.step == "initialize_seed_node" and .status == "ok").detail.changed' <<<"$output")" false
 }
 
-@test "on a terminal, bootstrap shows one line a step within 80 columns" {
+@test "on a terminal, bootstrap folds its own steps, ends with the next command, and keeps within 80 columns" {
     need_hosts
     start_hosts alpha
 
     run -0 on alpha script -qec "caxton bootstrap" /dev/null </dev/null
-    output=${output//$'\r'/}
-    assert_equal "$(grep -c 'start the node$' <<<"$output")" 1
-    assert_output --partial $'\nok       create the cluster and its CA\n'
+    output=$(sed 's/\r$//; s/.*\r//; s/\x1b\[K//' <<<"$output") # without what was written over
+    assert_equal "$(grep -c '^ok ' <<<"$output")" 2
     refute_output --regexp 'started|changed (true|false)|[{]'
-    [[ ${output##*$'\n'} == "  echo cxj1."*" | sudo caxton bootstrap --token-file -" ]]
+    grep -x '  echo cxj1\..* | sudo caxton bootstrap --token-file -' <<<"$output"
+    assert_equal "${output##*$'\n'}" "  sudo caxton setup"
     assert_equal "$(grep -v cxj1 <<<"$output" | grep -E '.{81}')" ""
 }
 

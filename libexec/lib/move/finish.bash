@@ -245,6 +245,7 @@ finish_move() {
     look_at_backups
     confirm_move
     lock_host 60
+    tell_of_terminal
     begin_run move "$(jq -c '{node_id, stage: "finish"}' "$scratch/recovery.json")"
     is_dry_run || changed=true
     run_step prepare pin_backups

@@ -241,7 +241,7 @@ hand_over() {
     begin_run move "$(jq -nc --arg node "${option[node_id]}" '{node_id: $node, stage: "hand-over"}')"
     trap 'trap "" INT TERM HUP; echo "interrupted by a signal" >"$scratch/reason"; exit 1' INT TERM HUP
     is_dry_run || changed=true
-    is_dry_run || say "if this is cut off, run it again; or start everything again: sudo caxton move --undo"
+    is_dry_run || say "this goes on if its terminal closes. If it is cut off, run it again; or start everything again: sudo caxton move --undo"
     for name in note_hand_over stop_timers stop_writers save_databases stop_databases save_files seal_hand_over; do
         run_step hand-over "$name"
     done

@@ -31,7 +31,7 @@ else "", (
         (.notes[] | plain),
         (.owner_certificate | strings | "Your owner's certificate is in \(.): that is root on all hosts."),
         missing("Still missing:"),
-        (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see doc/install.md#ports"),
+        (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
         (select(.changed) | "Its first backups and a drill are under way: until they end, the status says that it is not recoverable."),
         "Delete the kit and its passphrase here. Keep the old server for some days, and then erase it.",
         "", behind("These have stayed behind, on the old server:"),

@@ -57,7 +57,7 @@ plan_move() {
     fi
     reason=$(plan_value 'select(.lost == "cluster").others | join(", ")')
     unless_forced unavailable "these other hosts don't answer" \
-        "let this host's address through their firewalls (doc/install.md#ports), or name one with --seed. If they are lost, add --force"
+        "let this host's address through their firewalls (/usr/share/doc/cx/doc/install.md#ports), or name one with --seed. If they are lost, add --force"
 }
 
 # look_at_backups: after the backups are chosen.
@@ -201,6 +201,7 @@ prepare_move() {
     look_at_backups
     confirm_move
     lock_host 60
+    tell_of_terminal
     begin_run move "$(jq -c '{node_id, stage: "prepare"}' "$scratch/recovery.json")"
     is_dry_run || changed=true
     export CX_CONFIG=$scratch/config.yaml

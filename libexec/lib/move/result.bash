@@ -19,16 +19,19 @@ step_titles+=(
     [stop_timers]="stop timers and cron, and let their jobs end"
     [stop_writers]="stop your services and cx"
     [save_databases]="dump the databases"
+    [stop_databases]="stop the databases"
     [save_files]="make the last backups"
     [seal_hand_over]="make the code"
     [void_code]="make the code void"
     [start_again]="start everything again"
 )
+folded_steps+=(save_preparation await_node check_code claim_name end_silence note_hand_over seal_hand_over)
 
 # print_move_result: the result is on stdin. The exit status is 1 while something is missing.
 print_move_result() {
     local result
     result=$(jq -c '{missing: [], notes: [], next: []} + .' | mark_result)
+    pause_ticker
     if is_for_people; then
         jq -r -f "$lib/move/page.jq" <<<"$result" | fit
     else
@@ -37,22 +40,8 @@ print_move_result() {
     jq -e '.missing == [] or .dry_run' <<<"$result" >/dev/null
 }
 
-# list_site_names: prints the names of the sites that this host serves, and of those that it watches at its old address.
-list_site_names() {
-    local name
-    {
-        "$lib/find-websites" 2>/dev/null | cut -d ' ' -f 1 || true # a broken server is among what is missing
-        for name in $(list_watched "$(planned_value data_dir)-settings/current" | sed -E 's,^[a-z]+://([^/:?]*).*,\1,' | grep '[a-z]\.[a-z]'); do
-            if [[ $lost == cluster ]] || timeout 3 getent ahosts "$name" | grep -wFf <(list_lost_addresses) >/dev/null; then echo "$name"; fi
-        done
-    } | sort -u
-}
-
 # add_advice: adds to the result on stdin what a person must do or know after a move.
 add_advice() {
-    jq -c --slurpfile old "$facts" --arg names "$(list_site_names)" --arg vpn "$vpn_units" --argjson here "$(ip -j address show scope global)" \
-        --argjson routes "$({ ip -4 -j route show default && ip -6 -j route show default; } | jq -s add)" '
-        . + {names: ($names / "\n"), stays_behind: ($old[0].stays_behind // []),
-             addresses: [$here[] | select(.ifname | IN($routes[]?.dev)).addr_info[].local | strings],
-             vpn: [$old[0].inventory.unit | to_entries[] | select((.key | test($vpn)) and (.key != "openvpn.service")).key]}'
+    add_addresses | jq -c --slurpfile old "$facts" --arg vpn "$vpn_units" '. + {stays_behind: ($old[0].stays_behind // []),
+        vpn: [$old[0].inventory.unit | to_entries[] | select((.key | test($vpn)) and (.key != "openvpn.service")).key]}'
 }

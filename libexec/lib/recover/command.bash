@@ -115,11 +115,34 @@ make_result() {
         add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")"
 }
 
+# list_site_names: prints the names of the sites that this host serves, and of those that it watches at its old address.
+list_site_names() {
+    local name
+    {
+        "$lib/find-websites" 2>/dev/null | cut -d ' ' -f 1 || true # a broken server is among what is missing
+        for name in $(list_watched "$(planned_value data_dir)-settings/current" | sed -E 's,^[a-z]+://([^/:?]*).*,\1,' | grep '[a-z]\.[a-z]'); do
+            if [[ $lost == cluster ]] || timeout 3 getent ahosts "$name" | grep -wFf <(list_lost_addresses) >/dev/null; then echo "$name"; fi
+        done
+    } | sort -u
+}
+
+# add_addresses: adds to the result on stdin the names that DNS must lead here, and this host's addresses.
+add_addresses() {
+    jq -c --arg names "$(list_site_names)" --argjson here "$(ip -j address show scope global)" \
+        --argjson routes "$({ ip -4 -j route show default && ip -6 -j route show default; } | jq -s add)" '
+        . + {names: ($names / "\n"), addresses: [$here[] | select(.ifname | IN($routes[]?.dev)).addr_info[].local | strings]}'
+}
+
+# tell_of_terminal: before work that may take hours.
+tell_of_terminal() {
+    ! is_on_terminal || is_dry_run || say "keep this terminal open. If it closes, run the same command again$(${option[rehearse]} || echo ": it goes on where it was")"
+}
+
 # print_result RESULT [COMMAND]
 print_result() {
+    pause_ticker
     if is_for_people; then
         jq -r --argjson dry "${option[dry_run]}" -f "$lib/recover/page.jq" <<<"$1" | fit
-        print_open_ports "$(jq .open_ports <<<"$1")" | fit
     else
         jq -c --arg time "$(utc_time)" --arg run "${run_id:-none}" --arg step "${2-recover}" '{time: $time, run_id: $run, phase: "result", $step,
             status: (if .missing == [] then "ok" else "incomplete" end), detail: null} + .' <<<"$1" | mark_result

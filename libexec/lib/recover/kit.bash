@@ -120,6 +120,7 @@ say_harm() {
 
 # survey_storage: writes what `cx-backup survey` finds to $scratch/survey.json. The files that it names are in $scratch/survey.
 survey_storage() {
+    tick "look at the backups"
     local name repo repos words=() at=${option[at]}
     for name in credentials_file identity trusted_key; do
         [[ -z ${option[$name]} || -r ${option[$name]} ]] || give_up not_found "--${name//_/-}: ${option[$name]} can't be read"

@@ -63,13 +63,34 @@ list_needing_machine() {
     fi
 }
 
+# follow_apt: shows the lines of APT::Status-Fd on stdin. The download counts as the first third.
+follow_apt() {
+    local kind percent began=$SECONDS
+    while IFS=: read -r kind _ percent _; do
+        [[ $percent =~ ^([0-9]{1,3})([.,]|$) ]] || continue
+        percent=$((10#${BASH_REMATCH[1]}))
+        if [[ $kind == dlstatus ]]; then percent=$((percent / 3)); else percent=$((34 + percent * 2 / 3)); fi
+        show_progress "$(describe_share "$percent" $((SECONDS - began)))"
+    done
+    show_progress ""
+}
+
+# run_apt WORD…
+run_apt() {
+    if [[ -n $ticker ]]; then
+        quietly "${apt_install[@]}" -o APT::Status-Fd=3 -- "$@" 3> >(follow_apt)
+    else
+        quietly "${apt_install[@]}" -- "$@"
+    fi
+}
+
 # try_install WORD…: true if dpkg has them all afterwards. A package that can't be configured yet makes every later call of apt fail.
 try_install() {
     local plan
     plan_install "$@" || return
     if changes_machine || grep -qE '^Remv (openssh-server|sudo|systemd|systemd-sysv) ' <<<"$plan"; then return 1; fi
     [[ -z ${CX_REHEARSAL_NETWORK-} ]] || quietly on_network "${apt_install[@]}" --download-only -- "$@" || return
-    quietly "${apt_install[@]}" -- "$@" || ! awk '$1 == "Inst" {print $2}' <<<"$plan" | grep -qvFx -f <(list_installed)
+    run_apt "$@" || ! awk '$1 == "Inst" {print $2}' <<<"$plan" | grep -qvFx -f <(list_installed)
 }
 
 # install_some WORD…: as many as possible. One that fails is found by halving, and then tried in any version.

@@ -3,11 +3,12 @@ def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?"); # names and reasons ma
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 def time: "\(.[:19] | sub("T"; " ")) UTC";
 
+# The newest backup may be of data that was already destroyed.
 def sizes:
-    (.earlier | select(length > 0) | "    earlier: \(map("\(.bytes | size) (\(.created_at | time))") | join(", "))"),
     ((.earlier // [] | max_by(.bytes)) as $largest | select(.bytes and $largest.bytes > 2 * .bytes)
      | (if .what == "service rest-of-host" then ["get a directory back", " --path DIR"] else ["go back", ""] end) as [$aim, $path]
-     | "    It has shrunk. To \($aim): sudo caxton restore \($largest.id | plain) --\(.what | plain)\($path) --kit FILE --passphrase-file FILE");
+     | "    earlier: \(.earlier | map("\(.bytes | size) (\(.created_at | time))") | join(", "))",
+       "    It has shrunk. To \($aim): sudo caxton restore \($largest.id | plain) --\(.what | plain)\($path) --kit FILE --passphrase-file FILE");
 
 # One line installs all packages. The accounts come after it, since packages bring some.
 def commands:
@@ -19,6 +20,7 @@ def commands:
  | if .rehearsal and $dry then "This host would rehearse the recovery of \(.node_id)."
    elif .rehearsal then "The rehearsed recovery of \(.node_id) took \(.duration_seconds) s. Nothing of it stays on this host."
    elif $dry then "This host would become \(.node_id)\($with)."
+   elif .missing != [] then "The recovery of \(.node_id) is not finished: see what is still missing, below."
    elif .changed then "This host is \(.node_id) again\($with)."
    else "This host is \(.node_id) already: nothing has changed." end),
 (select(.restored != []) | if $dry then "Would be restored:" else "Restored:" end),
@@ -32,7 +34,13 @@ def commands:
 (select(.checks | length > 0) | "Checks:"),
 (.checks[]? | "  \(.service) \(.name): \(.status)" | plain),
 (.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is lost and recovered."),
-(select(.missing != []) | "Still missing:"),
+(select(.open_ports | length > 0) | "Open ports: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
+(select(.addresses and .changed and (.held | not)) | "", "What is left to you:",
+    "- Unless this host has the old address, point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
+    "- Keep the old server off, or erase it: it would run your cron lines twice.",
+    (select(.missing == []) | "- Delete the kit and any file with its passphrase here.",
+        "- Run `sudo caxton status`. It is green when the first backups and a drill, which are under way, have ended.")),
+(select(.missing != []) | "", "Still missing:"),
 (.missing[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)"),
 (select(.held) | "Until its services have their data, this host starts no job or agent. To do without one: sudo caxton recover --give-up SERVICE"),
 (select(.next != []) | if .rehearsal then "To rehearse the other hosts:" else "For each further lost host, install the package on an empty one, and run there:" end),

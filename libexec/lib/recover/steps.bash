@@ -37,9 +37,16 @@ declare -gA step_titles=(
     [restore_login]="try and restore the settings of the login"
     [set_up_firewall]="set up the firewall"
     [fetch_images]="fetch the images of the containers"
+    [restore_all_services]="restore and start the services"
     [start_host_units]="start the units and cron"
     [compare_with_lost_host]="compare this host with the lost one"
     [release_work]="let jobs and agents run"
     [set_up_timers]="set up the timers"
     [verify_cluster_health]="check the cluster's health"
 )
+# shellcheck disable=SC2034 # print_step reads them
+folded_steps=(pin_backups write_config keep_facts restore_ca revoke_lost_node revoke_lost_owners certify_node make_owner join_group trust_ca
+    restore_files restore_data unlock_ca serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings
+    notify_hosts renew_majority hold_units release_work make_backup_keys set_up_timers verify_cluster_health start_backups)
+# shellcheck disable=SC2034
+fold_end=take_settings fold_title="restore cx itself, with its certificates and settings"
