@@ -35,6 +35,20 @@ setup() {
     assert_json '.destinations[].kind' deletes_versions
 }
 
+@test "safety: a weakness that was accepted stays so, until there is another one or none" {
+    save
+    echo MOVE >s3/versions
+    run -0 --separate-stderr cx-backup safety --accept
+    validate_schema cx-backup-safety
+    run -0 --separate-stderr cx-backup safety
+    assert_json '.destinations[].accepted' true
+    : >s3/versions
+    cx-backup safety
+    echo MOVE >s3/versions
+    run -0 --separate-stderr cx-backup safety
+    assert_json '.destinations[].accepted' null
+}
+
 @test "safety: a bucket that names versions, but can't list them, has none" {
     local refused
     save

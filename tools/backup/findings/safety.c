@@ -88,6 +88,10 @@ bool backup_try_safety(const cx_run *run, cx_repo *repo, bool is_pruned_elsewher
                               rules.days > 0 ? json_integer(rules.days) : json_null(), "grows",
                               rights.has_versions && rules.is_known && rules.days == 0);
 
+    if (weakness == NULL)
+        json_object_del(entry.json, "accepted_safety");
+    if (cx_json_has_text(entry.json, "accepted_safety", kind))
+        json_object_set_new(found, "accepted", json_true());
     json_object_set(entry.json, "safety", found);
     note_protection(entry.json, weakness, rules.days);
     cx_findings_set_state(entry.json, "expiring", rules.expires_current ? "" : NULL);
@@ -98,13 +102,33 @@ bool backup_try_safety(const cx_run *run, cx_repo *repo, bool is_pruned_elsewher
     return true;
 }
 
+struct safety_options {
+    bool accept;
+};
+
+static const cx_option options[] = {
+    {"accept", CX_FLAG(struct safety_options, accept), NULL, NULL,
+     "accept the weakness that it finds: the note in caxton status ends, until there is another"},
+    {0},
+};
+
+static void accept_weakness(const cx_run *run, cx_repo *repo, json_t *safety)
+{
+    CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(run, repo, true);
+
+    if (entry.json == NULL || cx_json_has_text(safety, "kind", "safe"))
+        return;
+    json_object_set_new(safety, "accepted", json_true());
+    json_object_set(entry.json, "accepted_safety", json_object_get(safety, "kind"));
+    json_object_set_new(entry.json, "safety", json_copy(safety));
+}
+
 static bool try_destinations(cx_run *run, const void *parsed, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(backup_close_repos) backup_repos repos = {0};
     CX_AUTO(cx_json_free) json_t *policy = NULL, *list = json_array(), *document = NULL;
 
-    (void)parsed;
     if (!cx_need_host(run->config_path, err) || !backup_config(run, &config, err) ||
         !cx_policy_load("backup", NULL, config, &policy, err) ||
         !backup_open_repos(config, &(backup_place){.is_written = true}, &repos, err))
@@ -118,6 +142,8 @@ static bool try_destinations(cx_run *run, const void *parsed, cx_err *err)
                                json_is_true(json_object_get(destination, "pruned_elsewhere")),
                                &safety, err))
             return false;
+        if (((const struct safety_options *)parsed)->accept)
+            accept_weakness(run, repos.items[i], safety);
         json_object_set_new(safety, "repo", cx_json_text(cx_dest_name(repos.items[i]->dest)));
         json_array_append_new(list, safety);
     }
@@ -135,5 +161,7 @@ const cx_command backup_safety = {
         "no setting. `kind` is safe only if the bucket lists versions and all three tries are "
         "refused; "
         "`days` says for how long. caxton status shows the result.",
+    .options = options,
+    .options_size = sizeof(struct safety_options),
     .run = try_destinations,
 };

@@ -357,11 +357,11 @@ static void add_unsafe_notes(const json_t *checks, cx_buffer *out)
         layout_command(out, "To list all such databases:", "sudo caxton service discover");
 }
 
-/* SFTP can't do better, so this is only a note. */
+/* SFTP can't do better, so this is only a note, which the team can accept. */
 static void add_safety_note(const json_t *checks, cx_buffer *out)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    const char *weakness = NULL;
+    const char *weakness = NULL, *node_id = NULL;
     const json_t *check;
     bool grows = false, is_unproved = false;
     size_t at;
@@ -370,7 +370,8 @@ static void add_safety_note(const json_t *checks, cx_buffer *out)
         const json_t *safety = json_object_get(check, "safety");
 
         grows |= json_is_true(json_object_get(safety, "grows"));
-        if (weakness == NULL) {
+        if (weakness == NULL && !json_is_true(json_object_get(safety, "accepted"))) {
+            node_id = cx_json_text_or_empty(check, "node_id");
             weakness = json_string_value(json_object_get(safety, "reason"));
             is_unproved = !cx_json_has_text(safety, "kind", "no_versions") &&
                           !cx_json_has_text(safety, "kind", "deletes_versions") &&
@@ -389,9 +390,14 @@ static void add_safety_note(const json_t *checks, cx_buffer *out)
             weakness != NULL ? "N" : "n");
     if (text.size == 0)
         return;
-    cx_buffer_add_text(&text, "See backup-storage.md");
+    cx_buffer_add_text(&text, "See /usr/share/doc/cx/doc/backup-storage.md");
     cx_buffer_add_text(out, "\n");
     flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
+    if (weakness != NULL) {
+        CX_AUTO(cx_free) char *label = cx_format("To accept the risk, on %s:", node_id);
+
+        layout_command(out, label, "sudo caxton backup safety --accept");
+    }
 }
 
 static void add_host_notes(const json_t *checks, cx_buffer *out)
