@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -17,6 +18,15 @@ char *cx_note_path(const cx_config *config, const char *name, const char *suffix
     while (size > 1 && config->data_dir[size - 1] == '/')
         size--;
     return cx_format("%.*s-services/%s%s", (int)size, config->data_dir, name, suffix);
+}
+
+int64_t cx_notes_changed_ms(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *folder = cx_note_path(config, ".", "");
+    struct stat info;
+
+    return stat(folder, &info) < 0 ? 0
+                                   : info.st_mtim.tv_sec * 1000LL + info.st_mtim.tv_nsec / 1000000;
 }
 
 json_t *cx_note_read(const cx_config *config, const char *name, const char *suffix)

@@ -12,6 +12,9 @@ json_t *cx_note_read(const cx_config *config, const char *name, const char *suff
 CX_MUST_CHECK bool cx_note_write(const cx_config *config, const char *name, const char *suffix,
                                  const json_t *note, bool is_public, cx_err *err);
 
+/* When a note was last written or removed; 0: there is none. */
+int64_t cx_notes_changed_ms(const cx_config *config);
+
 /* ---- backups: cx-backup notes each attempt, and `cx-health run-checks` publishes the note */
 
 /* {"last_success_at","streams_saved_at","failure"}; "failure" only when the last attempt failed. Empty when there is no readable note. New

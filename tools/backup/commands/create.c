@@ -359,6 +359,11 @@ static bool create_all(cx_run *run, struct create_options option, const cx_confi
     run->answer_no = !is_whole;
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    /* The timer would stop a service that this command has left alone. */
+    if (has_node && !run->dry_run)
+        backup_await_status(run, config,
+                            is_whole &&
+                                json_array_size(json_object_get(result, "unsaved_services")) == 0);
     return has_node &&
            (run->table || (json_object_update(node, result) == 0 && cx_emit(run, node, err)));
 }

@@ -238,6 +238,9 @@ const char *backup_failure_of(const json_t *result);
 void backup_report(const cx_run *run, const cx_config *config, const json_t *results, bool is_ok);
 /* The same for a backup that could not be made at all. */
 void backup_report_error(const cx_run *run, const cx_config *config, const cx_err *err);
+/* Waits until the status shows the newest backups, which takes a second. With retries_timers, a timer of backups that had failed runs
+ * first, or the status would go on naming it. */
+void backup_await_status(const cx_run *run, const cx_config *config, bool retries_timers);
 /* Makes turns wait until this process has ended. It first waits while this host has its turn, unless at_once: procedures
  * and runbooks call `create` on hosts that they have drained. */
 CX_MUST_CHECK bool backup_announce(const cx_run *run, const cx_config *config, bool at_once,

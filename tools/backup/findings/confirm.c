@@ -10,7 +10,7 @@
 #include "repo/home.h"
 #include "safety.h"
 
-enum { SYSTEMCTL_MS = 10 * 1000 };
+enum { SYSTEMCTL_MS = 10 * 1000, RUN_MS = 60 * 1000 };
 
 struct confirm_options {
     cx_list repos;
@@ -45,29 +45,34 @@ static bool confirm_destination(const cx_config *config, cx_findings *findings, 
     return is_known;
 }
 
-static bool run_systemctl(const char *verb, const char *name, const char *type)
+static bool run_systemctl(const char *verb, const char *name, const char *type, bool waits)
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     CX_AUTO(cx_free) char *unit = cx_format("%s.%s", name, type);
-    const char *const argv[] = {"systemctl", verb, "--no-block", unit, NULL};
-    const cx_proc_spec spec = {.argv = argv, .timeout_ms = SYSTEMCTL_MS};
+    const char *const argv[] = {"systemctl", verb, unit, waits ? NULL : "--no-block", NULL};
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = waits ? RUN_MS : SYSTEMCTL_MS};
     cx_err ignored; /* the check `backup` goes on naming the failed unit */
 
     return cx_proc_run(&spec, &result, &ignored) && result.status == 0;
 }
 
 /* Only a new run shows whether the loss was all that made a timer fail. A timer that somebody has stopped is left alone. */
-void backup_retry_failed_timers(const cx_run *run)
+bool backup_retry_failed_timers(const cx_run *run, bool waits)
 {
     static const char *const names[] = {"cx-backup", "cx-backup-services"};
+    bool has_retried = false;
 
     if (geteuid() != 0 || !cx_config_uses_systemd(run->config_path))
-        return;
-    for (size_t i = 0; i < CX_COUNT(names); i++)
-        if (run_systemctl("is-failed", names[i], "service") &&
-            run_systemctl("is-active", names[i], "timer") &&
-            run_systemctl("start", names[i], "service"))
-            cx_remark(run, "%s.service had failed, and runs again", names[i]);
+        return false;
+    for (size_t i = 0; i < CX_COUNT(names); i++) {
+        if (!run_systemctl("is-failed", names[i], "service", false) ||
+            !run_systemctl("is-active", names[i], "timer", false) ||
+            !run_systemctl("start", names[i], "service", waits))
+            continue;
+        cx_remark(run, "%s.service had failed, and %s again", names[i], waits ? "has run" : "runs");
+        has_retried = true;
+    }
+    return has_retried;
 }
 
 /* It does not ask the storage: only what the user has been told is confirmed. */
@@ -111,7 +116,7 @@ static bool confirm_findings(cx_run *run, const void *parsed, cx_err *err)
                                                        json_object_get(finding, "count")));
     backup_remark_findings(run, left);
     if (json_array_size(confirmed) > 0 && !run->dry_run)
-        backup_retry_failed_timers(run);
+        backup_retry_failed_timers(run, false);
     document = json_pack("{s:b, s:o}", "changed", json_array_size(confirmed) > 0 && !run->dry_run,
                          "confirmed", confirmed);
     return cx_emit(run, document, err);

@@ -16,5 +16,5 @@ bool backup_is_harmed(const cx_run *run, const cx_repo *repo);
 /* Ends the findings that no longer hold, after a bucket has got back its backups of that time. */
 void backup_note_put_back(const cx_run *run, cx_repo *repo, const cx_minisign_public *key,
                           int64_t as_of_ms);
-/* Starts the timers' backups whose last run has failed, and does not wait. */
-void backup_retry_failed_timers(const cx_run *run);
+/* Starts the timers' backups whose last run has failed, and tells whether it has. It waits a minute for each at most. */
+bool backup_retry_failed_timers(const cx_run *run, bool waits);

@@ -220,7 +220,7 @@ static void end_harm(cx_run *run, const cx_config *config, struct copying *copyi
     backup_remark_findings(run, findings);
     run->answer_no = cx_json_find(findings, "kind", "harmed") != NULL ||
                      cx_json_find(findings, "kind", "gone") != NULL;
-    backup_retry_failed_timers(run);
+    backup_retry_failed_timers(run, false);
 }
 
 static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)

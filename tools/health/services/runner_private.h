@@ -49,6 +49,7 @@ struct runner {
     service_trials *trials;
     service_expected expected;
     char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
+    int64_t notes_changed_ms; /* as it was when the results were last made */
     char *results_path;
     json_t *published; /* with is_once: the results of the daemon, if there are any */
     json_t *services;  /* as cx_services_load reads them */

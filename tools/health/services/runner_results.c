@@ -10,6 +10,7 @@
 #include "facts.h"
 #include "grace.h"
 #include "runner_private.h"
+#include "service/notes.h"
 #include "sites.h"
 
 enum {
@@ -257,6 +258,17 @@ static void follow_recovery(struct runner *runner)
     json_object_clear(runner->texts);
 }
 
+/* A backup that has just ended is news. */
+static void follow_notes(struct runner *runner)
+{
+    const int64_t changed_ms = cx_notes_changed_ms(runner->config);
+
+    if (changed_ms == runner->notes_changed_ms)
+        return;
+    runner->notes_changed_ms = changed_ms;
+    runner->is_changed = true;
+}
+
 /* The folder is in memory: what it holds is measured anew after a boot. */
 void runner_write_results(struct runner *runner)
 {
@@ -267,6 +279,7 @@ void runner_write_results(struct runner *runner)
     runner->is_changed |= host_watch_take_news(runner->host);
     if (runner->is_once)
         return;
+    follow_notes(runner);
     if (runner->is_recovering || is_write_due(runner))
         follow_recovery(runner);
     if (!is_write_due(runner))
