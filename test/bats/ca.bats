@@ -146,7 +146,7 @@ mode_of() {
     done
 
     echo 'correct horse' >NEW
-    remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/doc/upgrading.md")
+    remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/doc/reference/earlier-upgrades.md")
     $remedy >locked/ca.key
     run --separate-stderr cx-ca authority add --ca-dir locked --passphrase-file first-letter
     assert_error permission
