@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
@@ -111,6 +112,7 @@ static void draw_bar(cx_progress *progress, int64_t now_ms)
     else
         size = snprintf(line, sizeof(line), "\r%s %s  %s/s\033[K", progress->what, done, rate);
     print_line(line, size);
+    progress->has_bar = true;
 }
 
 /* The watcher makes the file, and removes it when it stops watching. */
@@ -183,12 +185,35 @@ void cx_progress_set(cx_progress *progress, int64_t done, int64_t now_ms)
     tell_watcher(progress, false, now_ms);
 }
 
+void cx_progress_follow(cx_progress *progress, int fd, int64_t now_ms)
+{
+    const int64_t offset = lseek(fd, 0, SEEK_CUR);
+    struct stat about;
+
+    if (offset < 0 || fstat(fd, &about) < 0 || about.st_size == 0)
+        return;
+    if (offset < progress->done)
+        progress->started_ms = now_ms;
+    progress->total = about.st_size;
+    cx_progress_set(progress, offset < about.st_size ? offset : about.st_size - 1, now_ms);
+}
+
+static void stop_drawing(cx_progress *progress, const char *last_text)
+{
+    if (progress->kind == CX_PROGRESS_BAR)
+        print_line(last_text, (int)strlen(last_text));
+    tell_watcher(progress, true, 0);
+    progress->kind = CX_PROGRESS_NONE;
+    progress->file = NULL;
+}
+
 void cx_progress_end(cx_progress *progress, int64_t now_ms)
 {
     draw_progress(progress, now_ms);
-    if (progress->kind == CX_PROGRESS_BAR)
-        print_line("\n", 1);
-    tell_watcher(progress, true, now_ms);
-    progress->kind = CX_PROGRESS_NONE;
-    progress->file = NULL;
+    stop_drawing(progress, "\n");
+}
+
+void cx_progress_erase(cx_progress *progress)
+{
+    stop_drawing(progress, progress->has_bar ? "\r\033[K" : "");
 }

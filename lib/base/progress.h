@@ -18,6 +18,7 @@ typedef struct cx_progress {
     const char *what; /* "reading", for the bar */
     const char *file; /* NULL: none */
     bool has_advised; /* to keep the terminal open */
+    bool has_bar;     /* one is on the screen */
     int64_t total;    /* 0: unknown */
     int64_t done;
     int64_t started_ms, drawn_ms;
@@ -27,5 +28,10 @@ typedef struct cx_progress {
 cx_progress cx_progress_start(const char *kind_text, const char *what, int64_t total,
                               int64_t now_ms);
 void cx_progress_set(cx_progress *progress, int64_t done, int64_t now_ms);
+/* For a command that reads the file `fd`: the offset is what is done, and each pass over the file begins anew. The share stays
+ * below 100%, since the command may work long after its last read. */
+void cx_progress_follow(cx_progress *progress, int fd, int64_t now_ms);
 /* Draws the last state; it draws nothing after that. */
 void cx_progress_end(cx_progress *progress, int64_t now_ms);
+/* Ends a step that leaves no line on the terminal. */
+void cx_progress_erase(cx_progress *progress);

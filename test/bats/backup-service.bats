@@ -126,6 +126,16 @@ has_no_guard() {
     wait_until 20 session_is_gone "$session"
 }
 
+@test "a terminal shows how much of a dump is loaded, and the bar leaves no line" {
+    describe "streams: {dump: {save: $(shell 'head -c 4000 /dev/zero'),
+        load: $(shell 'head -c 1000; until grep -q " 25%" screen; do sleep 0.1; done; cat; echo "note: loaded" >&2')}}"
+    cx-backup create --service shop
+
+    timeout 60 script -qfec 'cx-restore run --service shop' screen </dev/null
+
+    grep -aP 'loading the dump \[#+-+\]  25%  1.0k/4.0k.*\r\x1b\[K[^\r]*loaded' screen
+}
+
 @test "the backup keeps what needs prints, and a wrong line only warns" {
     printf '{"kind":"locale","name":"de_DE"}\r\n\nnonsense\n' >needs
     describe "needs: [cat, $PWD/needs]"

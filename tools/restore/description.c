@@ -221,7 +221,7 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
                             "service file into DIR/cx-service");
     }
     if (!cx_scratch_open(NULL, "cx-restore-", &scratch, err) ||
-        !restore_extract(config, backup, cx_manifest_description, &scratch, err))
+        !restore_extract(config, backup, cx_manifest_description, &scratch, (cx_progress){0}, err))
         return false;
     path = cx_format("%s/%s/cx-service/%s.yaml", scratch.path, cx_manifest_description, name);
     if (cx_exists(path) ? !restore_check_usable(run, backup, err)

@@ -7,6 +7,7 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "base/time.h"
 #include "config/share.h"
 #include "restore.h"
 #include "service/service_command.h"
@@ -73,9 +74,17 @@ bool restore_find_database_service(const cx_config *config, char **name, cx_err 
     return true;
 }
 
-static bool write_part(void *fd, cx_bytes piece, cx_err *err)
+struct cut {
+    int dump_fd, part_fd;
+    cx_progress progress;
+};
+
+static bool write_part(void *arg, cx_bytes piece, cx_err *err)
 {
-    return cx_write_all(*(int *)fd, piece, "the dump of the database", err);
+    struct cut *cut = arg;
+
+    cx_progress_follow(&cut->progress, cut->dump_fd, cx_now_ms());
+    return cx_write_all(cut->part_fd, piece, "the dump of the database", err);
 }
 
 /* Replaces the dump by its part. NOT_FOUND: it has no such database. */
@@ -97,14 +106,20 @@ static bool pick_database(const cx_run *run, const restore_job *job, const json_
         return false;
     cx_list_add(&argv, job->database.name);
     cx_list_add(&argv, job->database.copy_name ?: "");
-    if (!cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                     .env = (const char *const *)env.items,
-                                     .folder = "/",
-                                     .input_fd = dump_fd,
-                                     .output_max = ERRORS_MAX,
-                                     .take = write_part,
-                                     .arg = &part_fd},
-                     &result, err))
+
+    struct cut cut = {dump_fd, part_fd,
+                      cx_progress_start(job->progress_kind, "reading the dump", 0, cx_now_ms())};
+    const bool has_run = cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+                                                     .env = (const char *const *)env.items,
+                                                     .folder = "/",
+                                                     .input_fd = dump_fd,
+                                                     .output_max = ERRORS_MAX,
+                                                     .take = write_part,
+                                                     .arg = &cut},
+                                     &result, err);
+
+    cx_progress_erase(&cut.progress);
+    if (!has_run)
         return false;
     if (result.status == 0) {
         restore_remark_notes(run, &result.errors);

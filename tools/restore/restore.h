@@ -125,6 +125,7 @@ typedef struct restore_job {
     cx_list texts; /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
+    const char *progress_kind; /* as cx_progress_start */
     cx_progress progress;
     cx_list databases;        /* restored ones, by their path in the stage */
     const char *bad_database; /* the item of `databases` that has stopped the restore; else NULL */
@@ -321,7 +322,8 @@ void restore_remark_notes(const cx_run *run, const cx_buffer *errors);
 const char *restore_last_words(const cx_buffer *errors);
 /* Restores one component into SCRATCH/COMPONENT. If the fetch is cut off, the directory may stay for the next restore. */
 CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
-                                   const char *component, cx_scratch *scratch, cx_err *err);
+                                   const char *component, cx_scratch *scratch, cx_progress progress,
+                                   cx_err *err);
 /* Whether FOLDER/BELOW is in DATA_DIR-settings. No restore writes there: root's trust never comes from a backup. */
 bool restore_is_settings(const restore_job *job, const char *folder, const char *below);
 char *restore_description_path(const cx_config *config, const char *name); /* caller owns */

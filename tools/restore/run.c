@@ -136,13 +136,11 @@ static bool has_something_to_swap(const restore_job *job)
     return job->place_count > 0 && job->backup->lost == NULL;
 }
 
-static bool compare_places(const cx_run *run, const struct run_options *option, restore_job *job,
-                           cx_err *err)
+static bool compare_places(const cx_run *run, restore_job *job, cx_err *err)
 {
     if (job->place_count == 0)
         return true;
-    job->progress =
-        cx_progress_start(run->quiet ? "none" : option->progress, "comparing", 0, cx_now_ms());
+    job->progress = cx_progress_start(job->progress_kind, "comparing", 0, cx_now_ms());
     if ((!run->dry_run && !restore_lock(job, err)) || !restore_find_present(job, err))
         return false;
     if (job->progress.done > 0)
@@ -150,12 +148,11 @@ static bool compare_places(const cx_run *run, const struct run_options *option, 
     return true;
 }
 
-static bool stage_folders(cx_run *run, const struct run_options *option, restore_job *job,
-                          cx_err *err)
+static bool stage_folders(cx_run *run, restore_job *job, cx_err *err)
 {
     const int64_t missing = restore_count_missing(job->backup);
 
-    job->progress = cx_progress_start(run->quiet ? "none" : option->progress, "restoring",
+    job->progress = cx_progress_start(job->progress_kind, "restoring",
                                       job->present.fetched_file_bytes, cx_now_ms());
     if (!restore_make_stages(job, err))
         return false;
@@ -322,7 +319,7 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
         (streams.path != NULL && !restore_fetch_streams(job, &streams, err)) ||
         (job->database.is_chosen && !restore_pick_database(run, job, streams.path, err)))
         return false;
-    if (job->place_count > 0 && !stage_folders(run, option, job, err)) {
+    if (job->place_count > 0 && !stage_folders(run, job, err)) {
         streams.stays = job->resume.keeps_stages;
         return false;
     }
@@ -384,7 +381,10 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(restore_close) restore_backup backup = {0};
     CX_AUTO(restore_job_close)
-    restore_job job = {.backup = &backup, .lock_fd = -1, .node_lock_fd = -1};
+    restore_job job = {.backup = &backup,
+                       .progress_kind = run->quiet ? "none" : option->progress,
+                       .lock_fd = -1,
+                       .node_lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *left_out = json_array();
     CX_AUTO(cx_json_free) json_t *loaded = json_array();
@@ -399,7 +399,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
         !plan_job(run, option, &job, &service, left_out, err))
         return false;
     restore_list_left_out(&job, option->components.count == 0, left_out);
-    is_compared = compare_places(run, option, &job, err);
+    is_compared = compare_places(run, &job, err);
     if (is_compared && job.glob != NULL && restore_is_in_place(&job))
         replaced = restore_list_replaced(&job);
     if (!is_compared ||

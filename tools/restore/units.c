@@ -40,11 +40,16 @@ const char *restore_last_words(const cx_buffer *errors)
            (errors->size > LAST_WORDS_MAX ? errors->size - LAST_WORDS_MAX : 0);
 }
 
-static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char *what, cx_err *err)
+/* progress (may be NULL) is erased before the command's notes are shown. */
+static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char *what,
+                        cx_progress *progress, cx_err *err)
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    const bool has_run = cx_proc_run(spec, &result, err);
 
-    if (!cx_proc_run(spec, &result, err))
+    if (progress != NULL)
+        cx_progress_erase(progress);
+    if (!has_run)
         return cx_wrap(err, "%s", what);
     restore_remark_notes(run, &result.errors);
     if (result.timed_out)
@@ -136,7 +141,7 @@ static void reload_units(const cx_run *run)
 
     if (geteuid() == 0)
         (void)!run_command(run, &(cx_proc_spec){.argv = argv, .timeout_ms = UNIT_TIMEOUT_MS}, "",
-                           &ignored);
+                           NULL, &ignored);
 }
 
 /* verb: stop, start. command (may be NULL) takes the place of systemctl. */
@@ -166,7 +171,7 @@ static bool switch_units(const cx_run *run, const restore_services *services, co
                                        .timeout_ms = restore_step_ms(run, UNIT_TIMEOUT_MS),
                                        .output_max = OUTPUT_MAX,
                                        .is_repair = strcmp(verb, "start") == 0 || cx_interrupted()},
-                       what, err);
+                       what, NULL, err);
 }
 
 /* One restore of a service. */
@@ -222,19 +227,23 @@ static bool has_application(const struct order *order)
 /* ---- streams */
 
 bool restore_extract(const cx_config *config, restore_backup *backup, const char *component,
-                     cx_scratch *scratch, cx_err *err)
+                     cx_scratch *scratch, cx_progress progress, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list components = {0};
     CX_AUTO(cx_free) char *folder = NULL;
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config, .backup = backup, .lock_fd = -1, .node_lock_fd = -1};
+    bool is_filled;
 
     job.target = folder = cx_path_join(scratch->path, component);
     cx_list_add(&components, component);
     if (!restore_lay_out(&job, &components, err) || !restore_lock(&job, err) ||
         !restore_find_present(&job, err) || !restore_make_stages(&job, err))
         return false;
-    if (restore_fill_stages(&job, err))
+    job.progress = progress;
+    is_filled = restore_fill_stages(&job, err);
+    cx_progress_erase(&job.progress);
+    if (is_filled)
         return restore_swap(&job, err);
     restore_keep_stages(&job, err);
     scratch->stays = job.resume.keeps_stages;
@@ -263,13 +272,16 @@ static bool check_load(const restore_job *job, const char *name, const json_t *s
 
 bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *err)
 {
+    const int64_t bytes = job->present.fetched_bytes - job->present.fetched_file_bytes;
     const char *name;
     json_t *stream;
 
     json_object_foreach (restore_streams_of(job->service), name, stream)
         if (!check_load(job, name, stream, err))
             return false;
-    return restore_extract(job->config, job->backup, cx_manifest_streams, scratch, err);
+    return restore_extract(
+        job->config, job->backup, cx_manifest_streams, scratch,
+        cx_progress_start(job->progress_kind, "fetching the dump", bytes, cx_now_ms()), err);
 }
 
 struct load {
@@ -280,6 +292,7 @@ struct load {
     bool starts_database;
     bool may_need_all; /* nobody has said which unit is its database */
     int64_t began_ms;
+    cx_progress progress;
 };
 
 /* Descriptions that were written for 0.3.0 count on all units running. */
@@ -291,12 +304,13 @@ static bool start_all_for(const struct load *load, const char *reason, cx_err *e
     return start_service(load->order, err);
 }
 
-/* Ends the wait of a command that waits for a stopped server. */
+/* Shows how far the command is, and ends the wait of one that waits for a stopped server. */
 static bool watch_load(void *arg, cx_bytes output, cx_err *err)
 {
-    const struct load *load = arg;
+    struct load *load = arg;
 
     (void)output;
+    cx_progress_follow(&load->progress, load->fd, cx_now_ms());
     return !load->may_need_all || restore_find_loader(load->stream) != NULL ||
            load->order->is_started || cx_now_ms() - load->began_ms < UNREAD_MS ||
            lseek(load->fd, 0, SEEK_CUR) > 0 ||
@@ -313,6 +327,7 @@ static bool run_load(struct load *load, cx_err *err)
     if (lseek(load->fd, 0, SEEK_SET) < 0)
         return cx_fail_errno(err, "%s", what);
     load->began_ms = cx_now_ms();
+    load->progress = cx_progress_start(job->progress_kind, "loading the dump", 0, load->began_ms);
     cx_list_take(&env, cx_format("CX_STREAM=%s", load->name));
     cx_list_add(&env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
     cx_list_add(&env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
@@ -329,7 +344,7 @@ static bool run_load(struct load *load, cx_err *err)
                                        .output_max = OUTPUT_MAX,
                                        .take = watch_load,
                                        .arg = load},
-                       what, err);
+                       what, &load->progress, err);
 }
 
 /* The loaders of cx read only when they have reached their server. */
@@ -447,7 +462,7 @@ bool restore_run_last_command(const cx_run *run, const restore_job *job, cx_err 
                                          .folder = "/",
                                          .timeout_ms = restore_step_ms(run, AFTER_RESTORE_MS),
                                          .output_max = OUTPUT_MAX},
-                         "after_restore", err))
+                         "after_restore", NULL, err))
         return true;
     return cx_hint(err,
                    "the data is restored; only this command of the service file is left to run");
