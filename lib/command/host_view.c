@@ -200,12 +200,13 @@ static void tell_doubts(cx_host_view *view, json_t *doubts)
     const char *id;
 
     json_object_foreach (doubts, id, reason) {
-        if (view->main == NULL || (view->is_file && is_superseded(view, id)))
-            continue;
-        cx_remark(view->source->run, "backup %s can't be searched: %s", id,
-                  json_string_value(reason));
-        if (!is_superseded(view, id))
+        const bool may_decide = !is_superseded(view, id);
+
+        if (may_decide)
             cx_list_add(&view->unread, id);
+        if (view->main != NULL && (may_decide || !view->is_file))
+            cx_remark(view->source->run, "backup %s can't be searched: %s", id,
+                      json_string_value(reason));
     }
 }
 

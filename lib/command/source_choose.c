@@ -92,7 +92,9 @@ static enum match match_backup(struct search *search, const char *id)
         return is_found && search->match == MATCH_NONE ? MATCH_PART : search->match;
     if (search->match != MATCH_NONE)
         return search->match;
-    cx_remark(source->run, "backup %s can't be searched: %s", id, err.message);
+    /* A missing key is named once: after a recovery, all earlier backups need it. */
+    if (err.code != CX_PERMISSION || search->doubt.code != CX_PERMISSION)
+        cx_remark(source->run, "backup %s can't be searched: %s", id, err.message);
     if (search->doubt.code == 0)
         search->doubt = err;
     return MATCH_NONE;

@@ -236,6 +236,23 @@ holds_with_rest() { # SEED…
     assert_json '[.changed[].path]' '["audit.log"]'
 }
 
+@test "view: backups for an earlier key are not taken for empty ones, and each command names the kit once" {
+    local name command before
+    need age-keygen
+    for name in web web shop; do save --name "$name"; done
+    before=$(cx-backup list | jq -r '[.backups[].created_at] | max')
+    rm etc/backup/identity.txt
+    (umask 077 && age-keygen -o etc/backup/identity.txt)
+    age-keygen -y etc/backup/identity.txt >etc/backup/recipients.txt
+    for name in web shop; do save --name "$name"; done
+
+    for command in "cx-backup diff --at $before --path" "cx-restore run --at $before --path" "cx-backup find"; do
+        run ! bash -c "$command $PWD/src"
+        assert_output --partial " --kit FILE"
+        (($(grep -c "can't be searched:.*identity" <<<"$output") <= 1))
+    done
+}
+
 @test "view: a restore says when it can't have helped: the path is a link, leads through one, or the backup has the damage" {
     mkdir src/1.3
     echo good >src/1.3/app

@@ -161,7 +161,8 @@ static bool read_side(struct side *side, cx_err *err)
     if (view->unread.count > 0 && !view->is_file)
         return cx_fail(err, CX_CORRUPT, "backup %s can't be read, and may have a part of the path",
                        view->unread.items[0]) ||
-               cx_hint(err, "--name compares the backups of one service");
+               cx_hint(err, "if it is from before a recovery or a move, give the recovery kit with "
+                            "--kit FILE; otherwise, --name compares the backups of one service");
     return read_rows(side, err);
 }
 
@@ -293,9 +294,8 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer list = {0};
     CX_AUTO(cx_json_free) json_t *host = NULL;
 
-    if (run->arg_count > 0 && strchr(run->args[0], '/') != NULL)
-        return cx_fail(err, CX_INVALID, "no backup has an id like \"%.40s\"", run->args[0]) ||
-               cx_hint(err, "for a path, write --path before it");
+    if (run->arg_count > 0 && !cx_check_backup_id(run->args[0], err))
+        return cx_hint(err, "for a path, write --path before it; for a time, --at");
     if (option->all_names && is_named)
         return cx_fail(err, CX_USAGE, "diff: --all-names does not go with an ID or --name");
     if (!look_open(run, option, means_host ? "/" : NULL, &look, err) ||

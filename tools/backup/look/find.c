@@ -146,7 +146,10 @@ static bool search_backup(struct finder *finder, const cx_stored_backup *stored,
         !cx_source_entries(source, manifest, note_entry, finder, err)) {
         if (finder->is_output_broken || !cx_repo_is_damage(err))
             return false;
-        cx_remark(source->run, "backup %s can't be searched: %s", stored->id, err->message);
+        /* The error in the end counts the backups that lack their key. */
+        if (err->code != CX_PERMISSION ||
+            (finder->unread > 0 && finder->doubt.code != CX_PERMISSION))
+            cx_remark(source->run, "backup %s can't be searched: %s", stored->id, err->message);
         if (finder->unread++ == 0)
             finder->doubt = *err;
         return true;
