@@ -26,6 +26,18 @@ silence_reboot() {
     add_silence '*' "$1" "$2"
 }
 
+# silence_while_running ALERT NODE: for work of unknown length. The silence is renewed, so it ends soon after this script does.
+silence_while_running() {
+    ! is_dry_run || return 0
+    add_silence "$1" "$2" 300
+    (
+        close_inherited
+        while timeout 120 tail --pid $$ --follow /dev/null || (($? == 124)) && kill -0 $$; do
+            add_silence "$1" "$2" 300
+        done </dev/null &>/dev/null &
+    )
+}
+
 # end_silences NODE: those of this run.
 end_silences() {
     local id ids
