@@ -43,11 +43,25 @@ measure_containers() {
         echo '{"what": "what containers have written outside of their volumes", "bytes": null}'
 }
 
+# measure_replaced: what restores have kept of the files and databases that they replaced.
+measure_replaced() {
+    local version name
+    cx-restore old --json | jq -c '.copies[] | select(.bytes > 0) | {what: "\(.path) (replaced by a restore)", bytes}' || true
+    find_excluded '/var/lib/mysql/replaced.old-*.sql' | measure "the databases of MariaDB that a restore has replaced"
+    type -P pg_lsclusters >/dev/null || return 0
+    pg_lsclusters --no-header | while read -r version name _; do
+        runuser -u postgres -- psql --cluster "$version/$name" --no-psqlrc --no-password --tuples-only --no-align --command "
+            SELECT json_build_object('what', format('the database %s (replaced by a restore)', datname), 'bytes', pg_database_size(oid))
+            FROM pg_database WHERE NOT datallowconn AND datname LIKE '%.old-%'" </dev/null 2>/dev/null || true
+    done
+}
+
 # list_staying_behind: prints [{what, bytes}].
 list_staying_behind() {
     local path
     {
         measure_left_out
+        measure_replaced
         find /var/log -xdev -type f -print0 | measure "the logs in /var/log"
         for path in /tmp /var/tmp; do
             find "$path" -xdev -path "$scratch" -prune -o -type f -print0 2>/dev/null | measure "the files in $path" || true
