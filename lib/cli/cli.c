@@ -174,15 +174,17 @@ static bool unknown_option(const struct line *line, const char *text, size_t siz
 
     for (size_t i = 0; i < CX_COUNT(tables); i++)
         for (const cx_option *option = tables[i]; option != NULL && option->name != NULL; option++)
-            cx_list_take(&names, cx_format("--%s", option->name));
+            cx_list_add(&names, option->name);
     if (line->command != NULL && line->command->changes)
-        cx_list_take(&names, cx_format("--%s", cx_cli_dry_run_option.name));
+        cx_list_add(&names, cx_cli_dry_run_option.name);
 
-    const char *nearest = cx_nearest(name, (const char *const *)names.items, names.count);
+    /* With their dashes, any two short names would look alike. */
+    const char *nearest =
+        cx_nearest(name + strspn(name, "-"), (const char *const *)names.items, names.count);
 
     cx_fail(err, CX_USAGE, "unknown option '%.64s'", name);
     if (nearest != NULL)
-        return cx_hint(err, "did you mean '%s'?", nearest);
+        return cx_hint(err, "did you mean '--%s'?", nearest);
     if (line->command == NULL)
         return cx_hint(err, "a command's own options follow it");
 
