@@ -187,10 +187,10 @@ bool cx_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err
         cx_list_add(dests, cx_json_text_or_empty(destination, "dest"));
     return dests->count > 0 ||
            cx_fail(err, CX_NOT_FOUND, "no storage for backups is named for this host") ||
-           cx_hint(
-               err,
-               "name one by `sudo caxton setup` or `sudo caxton edit backup`, or in %s/backup.yaml",
-               config->policy_dir);
+           cx_hint(err,
+                   "name one by `sudo caxton setup` or `sudo caxton edit backup`, or in "
+                   "%s/backup.yaml. To bring a lost host back here, use `sudo caxton recover`",
+                   config->policy_dir);
 }
 
 json_t *cx_policy_destination(const cx_config *config, const char *dest)

@@ -3,7 +3,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-declare draft is_asking living_nodes reply
+declare chosen_services draft is_asking living_nodes reply
 rest_file=services/rest-of-host.yaml
 
 has_rest() {
@@ -36,12 +36,15 @@ find_rest_obstacle() {
 
 show_rest_sizes() {
     local node
+    tick "measure the files"
     CX_REMOTE_TIMEOUT=1800 at_once "$scratch/hosts" "$living_nodes" on_node cx-backup size --json
+    pause_ticker
     for node in $living_nodes; do
         tell "$node: $(jq -er 'def size: if . < 1e9 then "\(. / 1e6 | ceil) MB" else "\(. / 1e8 | round / 10) GB" end;
             "at most \(.bytes | size). The largest: \(.largest | map("\(.path) \(.bytes | size)") | join(", "))."' "$scratch/hosts/$node" 2>/dev/null ||
             echo "its size is not known: $(<"$scratch/hosts/$node.reason")")"
     done
+    if ((${#chosen_services[@]})); then tell "That still counts the files of the services that you have just chosen, which are not stored twice."; fi
 }
 
 # take_exclusion PATH: a path that is nowhere is a slip of the finger, which would upload what was meant to stay.

@@ -104,7 +104,7 @@ take_website() {
     [[ $url =~ ^https?://[A-Za-z0-9][^[:space:]@]*$ ]] || refuse invalid "expected one URL that begins with https:// or http://, without a password"
     status=200
     is_dry_run || status=$(visit "$url")
-    [[ $status != 000 ]] || refuse unavailable "$url gives no answer, or its certificate is not trusted"
+    [[ $status != 000 ]] || refuse unavailable "$url gives no answer, or its certificate is not trusted; curl -I with that URL shows why"
     is_answer "$status" || refuse unavailable "$url answers $status"
     add_website "$status" "$url"
     tell "$url is watched."

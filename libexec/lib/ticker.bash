@@ -17,7 +17,9 @@ draw_ticks() {
         progress=""
         { IFS= read -r progress <"$CX_PROGRESS_FILE"; } 2>/dev/null || true
         printf -v line '%d:%02d' $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
-        printf -v line '%-7s  %s' "$line" "$title${progress:+: $progress}"
+        # The time left comes last, and matters more than the title.
+        if ((9 + ${#title} + 2 + ${#progress} < columns)) || [[ -z $progress ]]; then progress=$title${progress:+: $progress}; fi
+        printf -v line '%-7s  %s' "$line" "$progress"
         [[ -s $ticker/title ]] || continue # a question may have come meanwhile
         { : >"$ticker/drawn"; } 2>/dev/null || return 0
         printf '\r%s\033[K\r' "${line:0:columns-1}" >&2

@@ -67,6 +67,7 @@ assert_no_notice() {
     grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
     on node-1 rm /srv/film
     type_block node-1 "Is all well"
+    assert_output --partial "This risk is accepted"
     type_block node-1 "Keep the kit"
     refute_output --regexp 'delete the backups|recovery kit'
 }
@@ -113,6 +114,7 @@ assert_no_notice() {
     begin_block node-1 "Move to another server" 2
     reply "[y/N]" y
     end_block node-1
+    assert_output --regexp 'stay behind.*\.cx-restore\.old-.*the database shop\.old-'
     code=$(grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output")
 
     begin_block node-2 "Move to another server" 3 "s/CODE/$code/"
@@ -129,6 +131,12 @@ assert_no_notice() {
     power_off node-2
     take_bare_server node-3
     : >"$HOOKED/received"
+    # The mirror is so slow that the node counts as down.
+    on node-3 install -m 755 /dev/stdin /run/slow-mirror <<'EOF'
+#!/bin/sh
+until caxton alerts --json | jq -e 'any(.alerts[]; .name == "node_down" and .state == "firing")' >/run/was-down; do sleep 1; done
+EOF
+    on node-3 sh -c 'echo "DPkg::Pre-Invoke {\"/run/slow-mirror\";};" >/etc/apt/apt.conf.d/slow-mirror'
 
     begin_block node-3 "If the server is lost"
     reply "passphrase of the kit:" 'another horse'
@@ -141,5 +149,6 @@ assert_no_notice() {
     (($(grep -c '^ok' <<<"$output") <= 12))
     grep -aE 'install the packages: [0-9]+%, [0-9]+ (s|min) left' "$screen"
     wait_until 300 is_recoverable node-3
+    assert_equal "$(on node-3 cat /run/was-down)" true
     assert_no_notice
 }

@@ -24,6 +24,8 @@ bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase, c
 {
     CX_AUTO(cx_free_secret) char *again = NULL;
 
+    if (path == NULL && isatty(STDIN_FILENO))
+        cx_remark(run, "choose a passphrase for the new kit");
     if (!cx_kit_read_passphrase(path, passphrase, NULL, err))
         return false;
     /* Only a remark: scripts may seal their kits with a file of random bytes. */
