@@ -44,7 +44,7 @@ show_rest_sizes() {
             "at most \(.bytes | size). The largest: \(.largest | map("\(.path) \(.bytes | size)") | join(", "))."' "$scratch/hosts/$node" 2>/dev/null ||
             echo "its size is not known: $(<"$scratch/hosts/$node.reason")")"
     done
-    if ((${#chosen_services[@]})); then tell "That still counts the files of the services that you have just chosen, which are not stored twice."; fi
+    if ((${#chosen_services[@]})); then tell "This size includes the services that you have just chosen. Their files are stored only once."; fi
 }
 
 # take_exclusion PATH: a path that is nowhere is a slip of the finger, which would upload what was meant to stay.

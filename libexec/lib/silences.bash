@@ -11,14 +11,19 @@ add_silence() {
         say "the alerts about $2 can't be silenced: this work may page somebody"
 }
 
-# silence_restart NODE: a restart of cx takes only the node and the watcher away.
-silence_restart() {
+# silence_node NODE SECONDS: the alerts that the node or its watcher is down, whatever the policy calls them.
+silence_node() {
     local name names
     names=$(cx-config policy alerts --json 2>/dev/null |
         jq -r '.alerts[] | arrays[] | objects | select(.parsed_condition.name | IN("node_unreachable", "watcher")).name') || names=node_down
     for name in $names; do
-        add_silence "$name" "$1" $((start_timeout + 180))
+        add_silence "$name" "$1" "$2"
     done
+}
+
+# silence_restart NODE: a restart of cx takes only the node and the watcher away.
+silence_restart() {
+    silence_node "$1" $((start_timeout + 180))
 }
 
 # silence_reboot NODE SECONDS: a reboot takes the host's services and sites away, too.
@@ -26,14 +31,17 @@ silence_reboot() {
     add_silence '*' "$1" "$2"
 }
 
-# silence_while_running ALERT NODE: for work of unknown length. The silence is renewed, so it ends soon after this script does.
-silence_while_running() {
+# keep_node_silenced NODE: for work of unknown length. The silence is renewed, so it ends soon after this script does.
+keep_node_silenced() {
     ! is_dry_run || return 0
-    add_silence "$1" "$2" 300
+    silence_node "$1" 300
+    touch "$scratch/silenced"
     (
         close_inherited
-        while timeout 120 tail --pid $$ --follow /dev/null || (($? == 124)) && kill -0 $$; do
-            add_silence "$1" "$2" 300
+        while true; do
+            timeout 120 tail --pid $$ --follow /dev/null || true
+            kill -0 $$ && [[ -e $scratch/silenced ]] || break
+            silence_node "$1" 300
         done </dev/null &>/dev/null &
     )
 }
@@ -42,6 +50,7 @@ silence_while_running() {
 end_silences() {
     local id ids
     ! is_dry_run || return 0
+    rm -f "$scratch/silenced"
     ids=$(cx-health alerts --json 2>/dev/null |
         jq -r --arg node "$1" --arg run "$run_id" '.silences[] | select(.subject == $node and .reason == $run).id') || return 0
     for id in $ids; do

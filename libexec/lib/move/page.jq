@@ -33,7 +33,7 @@ else "", (
         missing("Still missing:"),
         (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
         (select(.changed) | "Its first backups and a drill are under way: until they end, `sudo caxton status` says that it is not recoverable."),
-        "Delete the kit and its passphrase here. Keep your own copy: the backups from before the move open only with --kit FILE.",
+        "Delete the kit and its passphrase here. Keep a copy elsewhere: to restore from an earlier backup, you need it as --kit FILE.",
         "Keep the old server for some days, and then erase it.",
         "", behind("These have stayed behind, on the old server:"),
         (select(.vpn != []) | "Both machines now have the keys of \(.vpn | map(plain) | join(", ")). Stop that on the old one."),

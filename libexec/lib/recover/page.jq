@@ -38,7 +38,7 @@ def commands:
 (select(.addresses and .changed and (.held | not)) | "", "What is left to you:",
     "- Unless this host has the old address, point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
     "- Keep the old server off, or erase it: it would run your cron lines twice.",
-    (select(.missing == []) | "- Delete the kit and any file with its passphrase here. Keep your own copy: the backups from before this recovery open only with --kit FILE.",
+    (select(.missing == []) | "- Delete the kit and any file with its passphrase here. Keep a copy elsewhere: to restore from an earlier backup, you need it as --kit FILE.",
         "- Run `sudo caxton status`. It is green when the first backups and a drill, which are under way, have ended.")),
 (select(.missing != []) | "", "Still missing:"),
 (.missing[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)"),
