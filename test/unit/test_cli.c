@@ -357,7 +357,7 @@ static void a_mistyped_word_names_the_nearest(void **state)
     assert_usage(RUN("show", "--conut=5"), "did you mean '--count'?");
     assert_usage(RUN("show", "--dry-rum"), "did you mean '--dry-run'?");
     assert_usage(RUN("show", "--jsno"), "did you mean '--json'?");
-    assert_usage(RUN("show", "--fox"), "--help lists them");
+    assert_usage(RUN("show", "--fox"), "cx-try show --help lists them");
     assert_usage(RUN("show", "--mode", "drian"), "did you mean 'drain'?");
     assert_usage(RUN("--jsno", "show"), "did you mean '--json'?");
 }
