@@ -40,7 +40,7 @@ keep_node_silenced() {
         close_inherited
         while true; do
             timeout 120 tail --pid $$ --follow /dev/null || true
-            kill -0 $$ && [[ -e $scratch/silenced ]] || break
+            [[ -e /proc/$$ && -e $scratch/silenced ]] || break
             silence_node "$1" 300
         done </dev/null &>/dev/null &
     )
