@@ -52,7 +52,7 @@ user: root
 ready_within: 20s
 checks:
   data: {exec: [sh, -c, "grep -q ^sword /srv/shop/password && test ! -e /etc/broken || exit 2"]}
-  called: {exec: [sh, -c, "{ sort -u /var/lib/called; pgrep -lu caxton-agents sleep; } | paste -sd,"]}
+  called: {exec: [sh, -c, "{ sort -u /var/lib/called; pgrep -axf '/bin/sleep 99d'; } | paste -sd,"]}
 jobs:
   bill: {schedule: "* * * * *", run: [sh, -c, "echo job >>/var/lib/called"]}
 backup:
@@ -60,10 +60,10 @@ backup:
   streams:
     rows: {save: [echo, row], load: [sh, -c, "/opt/call-out load; cat; test ! -e /etc/slow || sleep $(cat /etc/slow)"]}
 END
-    as_user node-1 'cx-agents deploy --node node-1 -' >&2 <<<'{"id": "clerk", "command": ["/bin/sleep", "infinity"]}'
+    as_user node-1 'cx-agents deploy --node node-1 -' >&2 <<<'{"id": "clerk", "command": ["/bin/sleep", "99d"]}'
     follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' | as_user "$spare" 'tar -x'
-    wait_until 60 on node-1 pgrep -u caxton-agents sleep
+    wait_until 60 on node-1 pgrep -xf '/bin/sleep 99d'
     back_up node-1 shop
 }
 
