@@ -101,11 +101,6 @@ on() {
         /usr/bin/timeout --foreground 0 env -i HOME=/root TERM=dumb PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
 }
 
-# can_run_starter NAME: false where this kernel can't give agents a user of their own on that machine's disk; see `machine`.
-can_run_starter() {
-    on "$1" test ! -e /run/systemd/system/caxton-agents.socket.d/overlay.conf
-}
-
 # is_up NAME: it has booted.
 is_up() {
     on "$1" systemctl is-active --quiet multi-user.target

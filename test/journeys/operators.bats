@@ -327,7 +327,7 @@ has_no_lack() {
     done
     run -0 --separate-stderr on node-1 cx-queue send --to counter --wait 60s
     assert_json .reply.count 2
-    if can_run_starter node-1; then on node-1 pgrep -u caxton-agents; fi
+    on node-1 systemctl is-active caxton-agents.service
 
     # An earlier certificate is no owner's, and the document's lines still find the CA.
     run ! on node-1 env CX_CERT_DIR=/root/eve caxton edit secrets/word --from - <<<word

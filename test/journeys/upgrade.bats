@@ -186,8 +186,7 @@ active_timers() {
     assert_serving "$NEW" "$NEW" "$NEW"
     for name in node-{1,2,3}; do
         mapfile -t units < <(on "$name" systemctl list-unit-files --no-legend 'cx-*.timer' 'caxton*.timer' | cut -d' ' -f1)
-        units+=(caxton cx-gossip cx-node cx-health-watch cx-service-checks cx-renew.timer)
-        if can_run_starter "$name"; then units+=(caxton-agents.socket); fi
+        units+=(caxton cx-gossip cx-node cx-health-watch cx-service-checks caxton-agents.socket cx-renew.timer)
         [[ $name != node-1 ]] || units+=(cx-ca-serve)
         assert_equal "$name: $(on "$name" systemctl is-active "${units[@]}" | sort -u | xargs)" "$name: active"
         assert_equal "$(comm -23 "timers.$name" <(active_timers "$name"))" ""
