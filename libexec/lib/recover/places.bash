@@ -215,6 +215,6 @@ merge_old_files() {
         [[ -f /$path ]] || continue
         if is_move; then note_added_keys "/$path"; fi
         add_lines "/$path" <"$kept/old/$path"
-    done < <(find "$kept/old" -type f -path '*/.ssh/authorized_keys' -printf '%P\0')
+    done < <(find "$kept/old" -type f -path '*/.ssh/authorized_keys' -printf '%P\0' 2>/dev/null) # a move's other restores write there
     merge_old_hosts
 }
