@@ -134,7 +134,7 @@ assert_no_notice() {
     # The mirror is so slow that the node counts as down.
     on node-3 install -m 755 /dev/stdin /run/slow-mirror <<'EOF'
 #!/bin/sh
-until caxton alerts --json | jq -e 'any(.alerts[]; .name == "node_down" and .state == "firing")' >/run/was-down; do sleep 1; done
+until caxton alerts --json | jq -e 'any(.alerts[]; .name == "node_down" and .state == "silenced")' >/run/was-down; do sleep 1; done
 EOF
     on node-3 sh -c 'echo "DPkg::Pre-Invoke {\"/run/slow-mirror\";};" >/etc/apt/apt.conf.d/slow-mirror'
 
