@@ -41,7 +41,7 @@ await_end() {
     local status=0
     wait "$terminal" || status=$?
     exec {keyboard}>&-
-    output=$(sed 's/\r$//; s/.*\r//; s/\x1b\[K//' "$screen") # without what was written over
+    output=$(sed 's/\r*$//; s/.*\r//; s/\x1b\[K//' "$screen") # without what was written over
     echo "$output"
     assert_equal "$status" "${1:-0}"
 }
