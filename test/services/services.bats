@@ -503,3 +503,21 @@ node-1: shop.service is failed (oom-kill); its last line: out of memory"
     run --separate-stderr "$CX_ROOT/runbooks/service-down" ship
     assert_error not_found
 }
+
+@test "resume: waits for a worker that is between two of its runs" {
+    stand_in_systemd
+    describe_service 1 shop <<<'{unit: shop}'
+    touch "$BATS_TEST_TMPDIR/up"
+    caxton service drain shop
+    cat >"$BATS_TEST_TMPDIR/bin/systemctl" <<'END'
+#!/bin/bash
+[[ $1 == show && $* == *SubState* ]] || exit 0
+state=(ActiveState=active SubState=running)
+if mkdir "$BATS_TEST_TMPDIR/seen" 2>/dev/null; then state=(ActiveState=activating SubState=auto-restart); fi
+printf '%s\n' Id=shop.service LoadState=loaded "${state[@]}" Result=success NRestarts=0 InactiveExitTimestampMonotonic=0
+END
+
+    run -0 caxton service resume shop
+
+    [[ -d $BATS_TEST_TMPDIR/seen ]]
+}
