@@ -13,9 +13,10 @@ typedef struct watch_action {
     json_int_t receiver, stamp; /* as cx_action_receivers; 0: the log */
     bool has_changed;           /* since the last attempt began: what waits is due at once */
     struct event *timer;
-    bool busy, again; /* again: something new came meanwhile */
-    bool settled;     /* nothing is due now */
-    bool is_known;    /* its notices in the outbox were looked at */
+    int64_t next_at_ms; /* wall time for which the timer was last set; 0: none */
+    bool busy, again;   /* again: something new came meanwhile */
+    bool settled;       /* nothing is due now */
+    bool is_known;      /* its notices in the outbox were looked at */
     receiver_state state;
     size_t late;   /* notices that wait though the retries are used up */
     char why[512]; /* "refused: …" or "failed: …", of the last of them */

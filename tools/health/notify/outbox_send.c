@@ -22,7 +22,8 @@ struct send_job {
     watch_place place;  /* where the outbox is */
     json_t *definition; /* a copy: the policy may change meanwhile */
     json_int_t receiver;
-    bool is_due; /* all that waits, whatever its time */
+    bool is_due;        /* all that waits, whatever its time */
+    int64_t reached_ms; /* the time of the action's timer, once that has fired */
     const cx_log *log;
     json_t *unsaved;      /* {"action","notice"} that are nowhere but here; NULL: none */
     json_t *sent_before;  /* as the action's `sent` */
@@ -123,6 +124,7 @@ static void send_batch(struct send_job *job, cx_health_store *store)
 static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_err *err)
 {
     const json_t *skip = NULL;
+    int64_t wall_ms;
 
     /* The outbox of another folder is not ours: its notices may be of another time. */
     if (!watch_place_check(&job->place, err) ||
@@ -139,6 +141,8 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
     if (job->state.failures > 0 &&
         !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, err))
         return false;
+    /* The loop's clock is coarse, so the timer can fire just before its time. Newer notices would then overtake the delayed ones. */
+    wall_ms = cx_wall_ms();
     return cx_health_store_take(
         *store,
         &(cx_notice_query){.action = job->name,
@@ -146,7 +150,7 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
                            .is_alone = job->state.one_by_one,
                            .retries = cx_json_int_or_zero(job->definition, "retries"),
                            .skip = skip},
-        cx_wall_ms(), &job->batch, err);
+        wall_ms > job->reached_ms ? wall_ms : job->reached_ms, &job->batch, err);
 }
 
 static void take_from_memory(struct send_job *job)
@@ -327,6 +331,7 @@ static void set_timer(watch_action *action, const struct send_job *job)
 {
     int64_t wait_ms = job->plan.next_at_ms - cx_wall_ms();
 
+    action->next_at_ms = job->plan.next_at_ms;
     if (job->source != FROM_NOWHERE && job->plan.next_at_ms != 0)
         cx_timer_set(action->timer, wait_ms > 0 ? wait_ms : 0);
     else if (job->source == FROM_NOWHERE || json_array_size(action->sent) > 0)
@@ -386,6 +391,7 @@ static void send_next(watch_action *action)
     job->definition = json_deep_copy(action->definition);
     job->receiver = action->receiver;
     job->is_due = action->has_changed;
+    job->reached_ms = evtimer_pending(action->timer, NULL) ? 0 : action->next_at_ms;
     job->log = outbox->options.log;
     job->state = action->state;
     job->sent_before = json_deep_copy(action->sent);
