@@ -218,6 +218,23 @@ assert_storage_rests() {
     repo=$PWD/elsewhere save
 }
 
+@test "a host that has handed over does not ask its stopped database, and notes no failed backup" {
+    make_host
+    set_policy
+    mkdir -p etc/services
+    echo "{user: $(id -un), primary: [/bin/sh, -c, 'exit 69'], backup: {streams: {dump: {save: [/bin/true], load: [/bin/true]}}}}" >etc/services/shop.yaml
+    echo '{}' >"$CX_CONFIG.handed-over"
+
+    run ! cx-backup create --all-names
+    [[ ! -e data-services/shop.backup.json ]] || fail "$(<data-services/shop.backup.json)"
+    run --separate-stderr cx-backup create --service shop
+    assert_error busy
+
+    rm "$CX_CONFIG.handed-over"
+    run ! cx-backup create --all-names
+    jq -e '.failure | contains("status 69")' data-services/shop.backup.json
+}
+
 @test "the new host changes nothing in the storage until it has claimed the name" {
     assert_storage_rests recovering '{"awaits_claim": true, "pending": []}'
     echo '{"awaits_claim": false, "pending": []}' >"$CX_CONFIG.recovering"

@@ -224,8 +224,7 @@ static bool store_content(const cx_run *run, const cx_config *config,
     place.is_written = true;
     if (option->service != NULL)
         place.name = option->service;
-    if ((place.repos.count == 0 &&
-         (!backup_check_not_moving(run, err) || !backup_check_not_replaced(config, err))) ||
+    if ((place.repos.count == 0 && !backup_check_not_replaced(config, err)) ||
         !backup_open_repos(config, &place, &repos, err) ||
         ((job.content == NULL || place.name != NULL) &&
          !backup_check_recovered(run, repos.items[0]->node_id, place.name, false, err)) ||
@@ -392,7 +391,9 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
     /* The files and commands of services need root. */
     const bool takes_all = option->all_names || (is_plain && run->table && geteuid() == 0);
 
+    /* A move refuses before any service is asked: it has stopped them, and their failure would page after an --undo. */
     if (!check_options(option, err) || !backup_config(run, &config, err) ||
+        (option->place.repos.count == 0 && !backup_check_not_moving(run, err)) ||
         (option->service != NULL && !cx_service_find(config, option->service, &service, err)) ||
         (is_plain && !backup_load_services(config, &services, err) && takes_all) ||
         !backup_announce(run, config, true, err))
