@@ -82,6 +82,8 @@ is_healthy() {
 
     await_order 10.0.0.1
     assert_all_orders node-1
+    # A timer at once makes up for the run that it has missed, so the database must be there first.
+    on node-1 systemctl show --property ActiveEnterTimestampMonotonic --value postgresql@17-main cx-backup-services.timer | jq -se '0 < .[0] and .[0] < .[1]'
     assert_equal "$(jq -r 'select(.path == "/page").body | select(.title | contains("this is a test") | not).status' "$HOOKED/received" | uniq | xargs)" \
         "firing resolved" # a page is sent again if the reboot has come before it was noted
     run -65 type_at_new_server Finish "s/CODE/$(<"$BATS_FILE_TMPDIR/code")/"

@@ -164,19 +164,27 @@ stop_units() {
 
 # ---- starting
 
-# start_writers: all that ran. What fails is added to $scratch/missing.
+# start_stopped_units WHEN…: those that ran. start_writers tries again what fails here.
+start_stopped_units() {
+    local when
+    for when; do list_units "$when" .was_active; done | xargs -r -d '\n' timeout 15m systemctl start -- 2>/dev/null || true
+}
+
+# start_writers: all that ran. What fails is added to $scratch/missing. Timers come last, and so do cx's daemons, which start
+# cx's timers: a timer at once makes up for a missed run, and that run needs the databases.
 start_writers() {
     local unit name units=()
     release_units
     apply_address_rules
     systemctl daemon-reload
-    mapfile -t units < <(hand_over_value '.units[] | select(.was_active).name')
     if [[ $(hand_over_value .has_ended_cron_jobs) == true ]]; then rm -f /run/crond.reboot; fi # cron then runs its lines of @reboot
-    if ((${#units[@]})); then timeout 15m systemctl start -- "${units[@]}" 2>/dev/null || true; fi
+    start_stopped_units engines last first
     for name in $(hand_over_value '.containers | map(select(.engine == "docker")) | sort_by(.when != "last", .created)[].name'); do
         docker start -- "$name" &>/dev/null || add_missing "container $name" "it does not start" "sudo docker start $name"
     done
     if [[ -s $facts ]]; then start_podman_containers; fi
+    start_stopped_units cx timers "cx timers"
+    mapfile -t units < <(hand_over_value '.units[] | select(.was_active).name')
     for unit in "${units[@]}"; do
         systemctl is-active --quiet -- "$unit" || timeout 5m systemctl start -- "$unit" 2>/dev/null ||
             add_missing "unit $unit" "it does not start" "sudo systemctl status ${unit@Q}"
