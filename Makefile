@@ -19,7 +19,7 @@
 
 # ---- what
 
-VERSION := 0.6.0
+VERSION := 0.7.0
 TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
@@ -295,8 +295,7 @@ style:
 	scripts/format-json --check share/schemas/*.json
 	shfmt -i 4 -ci -d $$(scripts/shell-files)
 	scripts/check-arithmetic $$(scripts/shell-files | grep -v '^test/\|^scripts/')
-	@if grep -rn -e --reuid --exclude owner.bash --exclude dump.bash libexec runbooks share/services; then \
-	  echo "style: another user must not get root's terminal: use owner.bash or dump.bash"; exit 1; fi
+	scripts/check-guards
 	@$(MAKE) -s $$(scripts/shell-files | sed 's,.*,$(BUILD)/checked/&.ok,')
 
 # shellcheck is slow. It reads a script again only after a change to it, or to a file that scripts source.
