@@ -238,6 +238,25 @@ SQL
     run -0 load_dump <"$DUMP"
 }
 
+@test "the hand-over of a move lists replaced databases without running an operator that a role has made" {
+    ((EUID == 0)) || skip "needs root"
+    local copy=$PGHOST/move
+    mkdir "$copy"
+    printf '#!/bin/sh\necho 1 main 5432 online nobody /data /log\n' >"$copy/pg_lsclusters"
+    printf '#!/bin/sh\nexec %s/psql --host %s --username postgres "$@"\n' "$programs" "$PGHOST" >"$copy/psql"
+    chmod -R a+rx "$copy"
+    sql postgres <<'SQL'
+CREATE DATABASE "shop.old-1" ALLOW_CONNECTIONS false;
+CREATE FUNCTION public.is_like(name, name) RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN RAISE 'runs as %', current_user; END $$;
+CREATE OPERATOR public.~~ (LEFTARG = name, RIGHTARG = name, FUNCTION = public.is_like);
+SQL
+    # shellcheck disable=SC2016 # expanded there
+    PATH=$copy:$PATH run -0 --separate-stderr bash -c 'cd "$CX_ROOT/libexec" && source common.sh && source lib/owner.bash &&
+        source lib/move/behind.bash && measure_replaced'
+    assert_output --partial "the database shop.old-1 (replaced by a restore)"
+    sql postgres -c 'DROP DATABASE "shop.old-1"' -c 'DROP FUNCTION public.is_like CASCADE'
+}
+
 # bats test_tags=long
 @test "load-postgresql: the jobs of pg_cron come back into a running server, with a view of them" {
     [[ -e $programs/../lib/pg_cron.so ]] || skip "needs pg_cron"

@@ -1,6 +1,8 @@
 # move/behind.bash: lists what no backup has, and so stays behind on the old host of a move; sourced by move.
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2016 # recover/data.bash declares the variables; jq has its own
+# shellcheck source=../ask-postgresql.bash
+source "${BASH_SOURCE[0]%/*}/../ask-postgresql.bash"
 
 # measure WHAT: prints {what, bytes} for the paths on stdin, each with a NUL. bytes is null if counting takes too long.
 measure() {
@@ -45,14 +47,14 @@ measure_containers() {
 
 # measure_replaced: what restores have kept of the files and databases that they replaced.
 measure_replaced() {
-    local version name
+    local port owner
     cx-restore old --json | jq -c '.copies[] | select(.bytes > 0) | {what: "\(.path) (replaced by a restore)", bytes}' || true
     find_excluded '/var/lib/mysql/replaced.old-*.sql' | measure "the databases of MariaDB that a restore has replaced"
     type -P pg_lsclusters >/dev/null || return 0
-    pg_lsclusters --no-header | while read -r version name _; do
-        runuser -u postgres -- psql --cluster "$version/$name" --no-psqlrc --no-password --tuples-only --no-align --command "
+    pg_lsclusters --no-header | while read -r _ _ port _ owner _; do
+        ask_postgresql "$owner" "$port" 20 "
             SELECT json_build_object('what', format('the database %s (replaced by a restore)', datname), 'bytes', pg_database_size(oid))
-            FROM pg_database WHERE NOT datallowconn AND datname LIKE '%.old-%'" </dev/null 2>/dev/null || true
+            FROM pg_database WHERE NOT datallowconn AND datname LIKE '%.old-%'" 2>/dev/null || true
     done
 }
 

@@ -74,8 +74,10 @@ postgresql_login() {
     fail "neither POSTGRES_USER nor postgres can log in as a superuser: $answer"
 }
 
+# With another search_path, the superuser would run the functions and operators of other roles.
 postgresql_sql() {
-    psql --no-psqlrc --no-password --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 --dbname postgres "$@"
+    PGOPTIONS="${PGOPTIONS-} -c search_path=pg_catalog" \
+        psql --no-psqlrc --no-password --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 --dbname postgres "$@"
 }
 
 # A carriage return would end a comment of SQL.
