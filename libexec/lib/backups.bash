@@ -49,15 +49,16 @@ record_backup_key() {
 
 # start_job NAME [OPTION]: starts the timers' job for `cx-backup run OPTION`, if the host has it, and does not wait.
 start_job() {
-    local user command
+    local user command run_as
     if [[ -e /etc/cron.d/cx-timers ]]; then
         read -r _ _ _ _ _ user command < <(grep -F "cx-backup run${2:+ $2} --json" /etc/cron.d/cx-timers) || return 0
-        setsid -f runuser -u "$user" -- sh -c "$command" &>/dev/null </dev/null
+        set_run_as_user "$(id -u "$user"):$(id -g "$user")"
+        (close_inherited && exec setsid -f "${run_as[@]}" sh -c "$command") &>/dev/null </dev/null
     elif [[ ! -e /etc/systemd/system/$1.service ]]; then
         return 0
     elif [[ $(systemctl show --property ActiveState --value "$1.service") == activating ]]; then
         # The backup that runs now has the old recipients, and a start only waits for it.
-        setsid -f sh -c "systemctl start $1.service; systemctl start $1.service" &>/dev/null </dev/null
+        (close_inherited && exec setsid -f sh -c "systemctl start $1.service; systemctl start $1.service") &>/dev/null </dev/null
     else
         systemctl start --no-block "$1.service"
     fi
