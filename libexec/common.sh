@@ -133,6 +133,19 @@ poll() {
     done
 }
 
+# lock_file DESCRIPTOR FILE SECONDS: opens FILE as that descriptor, 6 to 9, and locks it. False if another process still holds it
+# after SECONDS. Whoever can open a file can hold its lock, so only its owner can open this one. Its directory must be the caller's.
+lock_file() {
+    (umask 077 && : >>"$2" && chmod 600 "$2") || give_up cant_create "the lock $2 can't be made"
+    case $1 in
+        6) exec 6>>"$2" ;;
+        7) exec 7>>"$2" ;;
+        8) exec 8>>"$2" ;;
+        9) exec 9>>"$2" ;;
+    esac
+    flock --wait "$3" "$1"
+}
+
 # ---- processes. Process ids are used again, so a process is identified by its id, its start time and the boot.
 
 # find_process PID: sets process to `PID START_TIME BOOT_ID`; START_TIME is in clock ticks since boot. Fails when the process

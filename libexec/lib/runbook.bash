@@ -243,8 +243,7 @@ take_lock() {
             fi
             runs=$(runs_directory)
             mkdir -p "$runs"
-            exec 7>>"$runs/.lock"
-            flock -n 7 || give_up busy "another runbook is running on this host" "$runs/.lock"
+            lock_file 7 "$runs/.lock" 0 || give_up busy "another runbook is running on this host" "$runs/.lock"
             say "the cluster can't be locked (${code:-status $status}); only this host is locked"
             return
         fi

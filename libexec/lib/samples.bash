@@ -23,12 +23,12 @@ take_sample() {
     ! is_dry_run || return 0
     mkdir -p "$reports" || return
     (
-        flock -w 30 7 || give_up busy "$file is in use"
+        lock_file 7 "$reports/.samples.lock" 30 || give_up busy "$file is in use"
         : >"$scratch/samples"
         [[ ! -e $file ]] || tail -n "$((samples_max - 1))" "$file" >"$scratch/samples" || give_up io "$file can't be read"
         printf '%s\n' "$line" >>"$scratch/samples" || return
         write_file "$file" <"$scratch/samples"
-    ) 7>>"$reports/.samples.lock"
+    )
 }
 
 # samples_since SECONDS: prints the younger samples of this node as a JSON array, each with its time in seconds as `at`.

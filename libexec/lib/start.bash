@@ -17,8 +17,7 @@ lock_host() {
     export CX_RUNS
     umask go-w # root trusts no file that others can change
     mkdir -p "$CX_RUNS"
-    exec 9>>"$CX_RUNS/.bootstrap-lock"
-    flock -w "${1-0}" 9 || give_up busy "another bootstrap or recovery is running on this host, or a move"
+    lock_file 9 "$CX_RUNS/.bootstrap-lock" "${1-0}" || give_up busy "another bootstrap or recovery is running on this host, or a move"
 }
 
 is_running() {

@@ -180,3 +180,10 @@ END
     assert_json '[.enabled, .changed]' '[true,false]'
     grep -qx daemon-reload "$BATS_TEST_TMPDIR/asked"
 }
+
+@test "a user who locks the directory of the timers keeps nobody from making them, and can't open the real lock" {
+    ((EUID == 0)) || skip "needs root"
+    run -0 flock "$units" timeout 60 schedule --systemd --output "$units"
+    [[ -e $units/cx-backup.timer ]]
+    assert_equal "$(stat -c '%U %a' /run/cx-timers.lock)" "root 600"
+}

@@ -55,8 +55,7 @@ ask_progress() {
 # change_progress FILTER [NAME]: changes the file by a filter of jq, in which NAME is $name. A move does so from several processes.
 change_progress() (
     if is_dry_run; then return 0; fi
-    exec {lock}<"${recovering%/*}"
-    flock "$lock"
+    lock_file 6 "${scratch%/beside-*}/progress.lock" 600 || give_up busy "another step is still changing $recovering"
     jq -c --arg name "${2-}" "$1" "$recovering" >"$recovering.new"
     chmod 0644 "$recovering.new"
     sync "$recovering.new"

@@ -321,6 +321,7 @@ do_drill() {
     parse_database "$@"
     find_container
     container=cx-drill-$project.$service unit=""
+    (umask 077 && : >>"/run/$container.lock" && chmod 600 "/run/$container.lock") # whoever can open it can hold it
     exec 9>"/run/$container.lock"
     flock -w 3000 9
     remove_scratch # of a drill that was killed
