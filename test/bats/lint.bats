@@ -100,3 +100,14 @@ END
     run -1 "$CX_ROOT/scripts/format-json" a.json
     assert_output 'a.json: the key "a" appears twice in one object'
 }
+
+@test "check-guards: a raw runuser, psql or flock in a script is named, but not in a comment" {
+    local line
+    for line in 'runuser -u postgres -- id' 'rows=$(psql -c "SELECT 1")' 'exec 6</etc && /usr/bin/flock 6'; do
+        printf '%s\n' "# Not $line" "$line" >"$BATS_TEST_TMPDIR/script"
+        run -1 "$CX_ROOT/scripts/check-guards" "$BATS_TEST_TMPDIR/script"
+        assert_line --index 0 "$BATS_TEST_TMPDIR/script:2:$line"
+        refute_output --partial script:1:
+    done
+    run -0 "$CX_ROOT/scripts/check-guards" libexec/common.sh
+}
