@@ -83,6 +83,34 @@ state() {
     assert_output $'saved\nsaved\nlive'
 }
 
+@test "a read-only mount stays as it is and stops no restore; what is saved below it is named" {
+    need_right mount
+    local way before
+    mkdir -p src/{snap,same,data/disk} other/disk
+    echo saved | tee src/{a,file,same/b,data/c,data/disk/d} >other/new
+    ln src/data/c src/link
+    echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
+    cx-backup create --quiet --repo repo --service shop
+    chmod 700 other
+    before=$(state other)
+    export -f bring
+    for way in "--path=$W/src" --service=shop; do
+        echo live | tee src/a >src/link
+        run -1 --separate-stderr with_mounts bash -ec 'mount -o bind,ro other src/snap
+            for path in src/{same,file}; do mount -o bind,ro "$path" "$path"; done
+            mount -o bind,ro other src/data
+            mount -t tmpfs none src/data/disk
+            bring "$0" || status=$?
+            cp src/data/disk/d inner
+            exit "$status"' "$way"
+        assert_json '[.left_out[] | [(.name | ltrimstr(env.W)), has("command")]] | sort' '[["/src/data",true],["/src/file",false],["/src/same",false]]'
+        assert_equal "$(cat src/a src/link inner)" $'saved\nsaved\nsaved'
+        assert_equal "$(state other)" "$before"
+    done
+    run -1 --separate-stderr with_mounts bash -ec 'mount -o bind,ro other src && bring --service shop'
+    assert_json '[.left_out[].name]' "[\"$W/src\"]"
+}
+
 @test "--path: a file or directory goes back in its place, and nothing else changes" {
     mkdir -m 750 src/www
     echo saved | tee src/a src/b >src/www/index

@@ -111,6 +111,18 @@ list_kept() {
     [[ ! -e $new/gone ]]
 }
 
+@test "a read-only mount that has appeared since the last run stops no move" {
+    mkdir -m 750 "$old/snap"
+    put "$old"/{a,frozen/gone}
+    move
+    rm "$old/frozen/gone"
+    echo newer >"$old/a"
+    back_up
+    before='mount -t tmpfs -o ro none /srv/shop/snap; mount -o bind,ro /srv/shop/frozen /srv/shop/frozen;' run -0 fetch
+    assert_equal "$(cat "$new/a")" newer
+    [[ -e $new/frozen/gone ]]
+}
+
 @test "a hard link that was changed here is put aside under each name" {
     put "$old"/{stays,gone-1,replaced-1}
     ln "$old"/gone-{1,2}

@@ -30,9 +30,15 @@ bool restore_is_named(const char *glob, const char *path)
     return cx_scope_names(glob, path) || cx_snapshot_is_companion(path, glob);
 }
 
+bool restore_is_spared(const restore_job *job, const char *path)
+{
+    return job->spared != NULL && cx_map_count(job->spared) > 0 &&
+           cx_map_get(job->spared, path) != NULL;
+}
+
 bool restore_wants(const restore_job *job, const char *path)
 {
-    return restore_is_named(job->glob, path) &&
+    return restore_is_named(job->glob, path) && !restore_is_spared(job, path) &&
            cx_source_find_above(&job->untouched, path) == NULL &&
            restore_recovery_takes(&job->recovery, path);
 }
@@ -258,6 +264,19 @@ void restore_choose_owner(const restore_job *job, cx_tar_entry *entry)
         entry->user = entry->group = NULL;
 }
 
+static void spare_read_only_path(restore_job *job, const char *path)
+{
+    const cx_content_index *index = &job->backup->index;
+
+    for (size_t i = 0; i < index->count; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+        CX_AUTO(cx_free) char *live = cx_format("/%s", entry->path);
+
+        if (cx_source_is_below(live, path) && restore_wants(job, entry->path))
+            restore_spare_read_only(job, entry, live, entry->kind != CX_TAR_LINK);
+    }
+}
+
 /* The directories that the description names, as far as the backup has them. One that is in another of them comes back with
  * that one. A directory that exists is merged into: an exchange would take along what is mounted in it, and what no backup
  * has on purpose. */
@@ -293,6 +312,8 @@ static bool lay_out_service(restore_job *job, cx_err *err)
         } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
             if (!restore_plan_merge(job, path, path + 1, err))
                 return false;
+        } else if (restore_is_read_only(path)) {
+            spare_read_only_path(job, path);
         } else {
             add_place(job, path, entry->path, entry->kind != CX_TAR_FOLDER);
         }
@@ -372,6 +393,8 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
         return false;
     if (job->recovery.is_active && !job->recovery.takes_any)
         return true;
+    if (!restore_is_of_node(job)) /* a node needs all of its data */
+        job->spared = cx_map_open();
     if (job->target != NULL)
         return lay_out_target(job, err);
     if (job->service != NULL)

@@ -85,7 +85,7 @@ static void add_unplaced(restore_job *job, json_t *list)
         if (!cx_list_has(&job->components, entry->component) ||
             (job->service != NULL && strcmp(entry->component, cx_manifest_streams) == 0) ||
             (last != NULL && cx_source_is_below(entry->path, last)) ||
-            restore_has_place(job, entry))
+            restore_has_place(job, entry) || restore_is_spared(job, entry->path))
             continue;
         if (cx_source_is_below(entry->path, cx_named_settings_of_node)) {
             last = cx_named_settings_of_node;
@@ -149,6 +149,7 @@ void restore_list_left_out(restore_job *job, bool is_whole, json_t *list)
     const cx_manifest *manifest = job->backup->manifest;
     CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
 
+    restore_list_read_only(job, list);
     if (job->backup->view.is_of_host) {
         restore_list_left_out_of_host(job, list);
         return;

@@ -293,7 +293,7 @@ static bool is_left_alone(const struct level *level, const char *name, const str
     CX_AUTO(cx_free) char *path = path_of(level, name);
 
     if (cx_exclude_has(&level->job->exclude, path, S_ISDIR(info->stx_mode)) || is_cache(level) ||
-        is_spared(level->job, path))
+        is_spared(level->job, path) || restore_is_spared(level->job, path))
         return true;
     return (level->place->is_data && !restore_covers_data(level->job, path)) ||
            (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || is_reserved(level, name) ||
@@ -306,7 +306,8 @@ static bool move_newer_files(struct level *level, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
 
-    if (is_other_file_system(level))
+    /* A read-only mount is entered only on the way to another mount. */
+    if (is_other_file_system(level) || restore_is_spared(level->job, level->path))
         return true;
     if (!list_names(level, level->live, &names, err))
         return false;

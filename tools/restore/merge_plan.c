@@ -79,11 +79,17 @@ static void add_anchor(struct plan *plan, const char *path, size_t mount_size, s
 
 /* Follows the entry's path on disk as far as it exists. Links to directories are followed only in place: elsewhere an
  * earlier restore may have made them, and they could lead out of the target. */
-static bool plan_entry(struct plan *plan, const char *path, bool is_folder, cx_err *err)
+static bool plan_entry(struct plan *plan, const cx_content_entry *entry, const char *path,
+                       cx_err *err)
 {
+    const bool is_folder = entry->kind == CX_TAR_FOLDER;
     const size_t known = plan->to_parent.size;
+    CX_AUTO(cx_free)
+    char *goal = path[0] != '\0' ? cx_path_join(plan->base, path) : cx_strdup(plan->base);
     struct way way = {.mount = plan->base_mount};
 
+    if (restore_spare_read_only(plan->job, entry, goal, is_folder))
+        return true;
     if (known > 0 && strncmp(path, plan->last, known) == 0 && path[known] == '/')
         way = plan->to_parent;
     plan->last = path;
@@ -109,7 +115,8 @@ static bool plan_entry(struct plan *plan, const char *path, bool is_folder, cx_e
             if (S_ISDIR(info.stx_mode))
                 return refuse(live, "is a directory, and in the backup it is not", err);
             if (info.stx_mnt_id != way.mount)
-                return refuse(live, "is a mounted file, which can't be replaced", err);
+                return restore_spare_read_only(plan->job, entry, live, true) ||
+                       refuse(live, "is a mounted file, which can't be replaced", err);
             plan->job->replaced++;
             break;
         }
@@ -189,7 +196,7 @@ bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix
         return refuse(folder, "is not a directory", err);
     plan.base_mount = info.stx_mnt_id;
     plan.is_in_place = strcmp(folder, "/") == 0;
-    if (!plan.is_in_place)
+    if (!plan.is_in_place && (job->service == NULL || !restore_is_read_only(folder)))
         add_anchor(&plan, "", 0, 0);
     for (size_t i = 0; i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
@@ -197,7 +204,7 @@ bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix
 
         if (below != NULL && cx_list_has(&job->components, entry->component) &&
             restore_wants(job, entry->path) && !restore_is_settings(job, folder, below) &&
-            !plan_entry(&plan, below, entry->kind == CX_TAR_FOLDER, err))
+            !plan_entry(&plan, entry, below, err))
             return false;
     }
     return add_places(&plan, prefix, err);

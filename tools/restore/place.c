@@ -70,6 +70,8 @@ void restore_job_close(restore_job *job)
     }
     cx_list_free(&job->components);
     cx_list_free(&job->untouched);
+    cx_map_close(&job->spared);
+    restore_read_only_free(&job->read_only);
     cx_list_free(&job->databases);
     cx_list_free(&job->paths);
     cx_list_free(&job->absent);

@@ -235,6 +235,19 @@ void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, b
         memcpy(item->record.sha256, entry->sha256, sizeof entry->sha256);
 }
 
+void restore_placed_forget(restore_placed *placed, const cx_map *paths)
+{
+    const char *path;
+    void *value;
+
+    for (size_t cursor = 0;
+         placed->file != NULL && paths != NULL && cx_map_next(paths, &cursor, &path, &value);) {
+        void *item = cx_map_remove(placed->by_path, path);
+
+        cx_free(&item);
+    }
+}
+
 bool restore_placed_remove_gone(restore_placed *placed, const cx_content_index *index,
                                 const restore_removal *removal, cx_err *err)
 {

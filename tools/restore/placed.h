@@ -38,6 +38,8 @@ void restore_placed_note_unlinked(restore_placed *placed, int fd);
 
 /* Notes an entry that this run puts in place. is_tried: the caller does that later, if at all. */
 void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, bool is_tried);
+/* Takes the paths off the list that this run has not put in place after all. `paths` may be NULL. */
+void restore_placed_forget(restore_placed *placed, const cx_map *paths);
 
 typedef struct restore_removal {
     bool (*is_spared)(void *arg, const char *path);

@@ -241,7 +241,7 @@ static bool remove_path(struct judge *judge, const char *path, cx_err *err)
 {
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
 
-    return move_away(judge, path, live, true, err);
+    return restore_is_read_only(live) || move_away(judge, path, live, true, err);
 }
 
 static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
@@ -257,7 +257,8 @@ static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
     CX_AUTO(cx_fd_close) int fd = -1;
 
     if (judge->spec->is_dry_run || !judge->spec->gives_rights ||
-        (has_owner && (info->stx_mode & 07777) == entry->mode && !has_attributes))
+        (has_owner && (info->stx_mode & 07777) == entry->mode && !has_attributes) ||
+        restore_is_read_only(live))
         return true;
     fd = open(live, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || (!has_owner && fchown(fd, uid, gid) < 0) || fchmod(fd, entry->mode) < 0)
@@ -412,7 +413,10 @@ static bool is_spared(void *arg, const char *path)
     const struct judge *judge = arg;
     struct statx info;
     const restore_facts facts = gather_facts(judge, path, &info);
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
 
+    if (restore_is_read_only(live))
+        return true;
     if (judge->spec->is_of_service)
         return facts.is_untouched || !is_below_any(json_object_get(judge->plan, "paths"), path);
     return facts.is_untouched || is_left_out(judge, path) ||

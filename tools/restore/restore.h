@@ -11,6 +11,7 @@
 #include "one_database.h"
 #include "policy/policy.h"
 #include "present.h"
+#include "read_only.h"
 #include "recovery.h"
 #include "repo/files/exclude.h"
 #include "repo/read/extract.h"
@@ -99,6 +100,7 @@ typedef struct restore_job {
     cx_list components; /* that are restored */
     const char *glob;   /* only these paths; NULL: all */
     cx_list untouched;  /* and nothing at or below these */
+    cx_map *spared; /* nor these very paths, which stay as they are; NULL: the job spares none */
 
     const char *target;    /* NULL: where the node has them, or the service */
     bool is_plan;          /* it may have no place yet */
@@ -119,6 +121,7 @@ typedef struct restore_job {
     size_t replaced; /* files of a merge that exist */
     restore_recovery recovery;
     restore_present present;
+    restore_read_only read_only;
     restore_resume resume;
     restore_share share;
     restore_one_database database;
@@ -142,6 +145,7 @@ typedef struct restore_job {
 /* Whether the job asks for an entry, by its glob and its fate; and whether it may ask for fewer than all. */
 bool restore_wants(const restore_job *job, const char *path);
 bool restore_is_partial(const restore_job *job);
+bool restore_is_spared(const restore_job *job, const char *path);
 bool restore_is_of_node(const restore_job *job);  /* it replaces the node's own directories */
 bool restore_is_in_place(const restore_job *job); /* its target is the root directory */
 /* Components (empty: the default ones) and places; fails on one that the backup has not, on a target that

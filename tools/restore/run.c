@@ -285,7 +285,8 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
          !restore_take_certificate(run, job, err)))
         return false;
     return job->place_count > 0 || job->backup->lost != NULL || job->recovery.is_active ||
-           job->untouched.count > 0 || (job->service != NULL && job->glob == NULL) ||
+           job->untouched.count > 0 || (job->spared != NULL && cx_map_count(job->spared) > 0) ||
+           (job->service != NULL && job->glob == NULL) ||
            cx_fail(err, CX_NOT_FOUND,
                    "what is asked for of backup %s has no place on this host: give --target DIR",
                    job->backup->manifest->id);
@@ -336,6 +337,7 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
         return false;
     }
     restore_remark_faults(run, job);
+    restore_placed_forget(&job->recovery.placed, job->spared);
     /* What damage has cost keeps its earlier content, which the list must not take for the new one. */
     return (job->backup->lost != NULL || restore_recovery_finish(&job->recovery, err)) &&
            (!has_last_command || restore_run_last_command(run, job, err)) &&

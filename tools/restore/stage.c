@@ -274,6 +274,11 @@ static bool end_component(struct restoring *restoring, cx_err *err)
     return true;
 }
 
+static bool takes_part(const restore_job *job)
+{
+    return restore_is_partial(job) || (job->spared != NULL && cx_map_count(job->spared) > 0);
+}
+
 /* Folders on the way to a wanted entry are restored, too, so that they have their owner and mode. A hard link that is wanted
  * needs the file, whose own name may not be. */
 static void choose_entries(struct restoring *restoring)
@@ -284,7 +289,7 @@ static void choose_entries(struct restoring *restoring)
     cx_map_close(&job->stand_ins);
     job->stand_ins = cx_map_open();
     restoring->ways = cx_map_open();
-    for (size_t i = 0; restore_is_partial(job) && i < index->count; i++) {
+    for (size_t i = 0; takes_part(job) && i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
         CX_AUTO(cx_free) char *way = NULL;
 
@@ -473,8 +478,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
                             .abandon = abandon_entry,
                             .arg = &restoring};
     cx_content_spec spec = {
-        .filter =
-            restore_is_partial(job) || restore_tracks_entries(&job->present) ? is_wanted : NULL,
+        .filter = takes_part(job) || restore_tracks_entries(&job->present) ? is_wanted : NULL,
         .filter_arg = &restoring,
         .first = job->share.first,
         .sink = &sink,

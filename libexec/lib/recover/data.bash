@@ -105,6 +105,7 @@ report_lost_files() {
 report_losses() {
     local loss
     report_lost_files "$1" "$scratch/restore.json"
+    jq -c --arg what "$1" '.left_out[]? | select(.command) | {$what, reason: "\(.name): \(.reason)", command}' "$scratch/restore.json" >>"$scratch/missing"
     while IFS= read -r loss; do
         add_missing "$1" "$loss" "compare the files with what the host needs: backup $backup_id has no more"
     done < <(jq -r '(select(.missing_count > 0) | "\(.missing_count) files could not be read when the backup was made"),
