@@ -6,6 +6,8 @@ source "${BASH_SOURCE[0]%/*}/dump.bash"
 
 PATH=$PATH:/usr/sbin
 connection=(--default-character-set=utf8mb4 --max-allowed-packet=1G ${MYSQL_UNIX_PORT:+"--socket=$MYSQL_UNIX_PORT"})
+# shellcheck disable=SC2034 # for the scripts
+tables_without_transactions="information_schema.tables JOIN information_schema.engines USING (engine) WHERE transactions <> 'YES' AND engine <> 'MEMORY'"
 
 # leave_root ARGUMENT…: runs this script again as mysql. That account has all rights by the socket, whatever root's password is.
 leave_root() {
@@ -13,10 +15,11 @@ leave_root() {
     become_user mysql env -C / HOME=/nonexistent USER=mysql LOGNAME=mysql "$(readlink -f "$0")" "$@"
 }
 
-# Runs stdin. In binary mode the client changes no line ends, and starts no programs.
+# sql [OPTION…]: runs stdin. In binary mode the client changes no line ends, and starts no programs.
+# shellcheck disable=SC2120 # few callers have options
 sql() {
     mariadb "${connection[@]}" --connect-timeout=10 --batch --raw --skip-column-names --binary-mode --comments --local-infile=0 \
-        --skip-force --skip-reconnect --skip-print-query-on-error --init-command='SET max_statement_time = 0, innodb_strict_mode = 0'
+        --skip-force --skip-reconnect --skip-print-query-on-error --init-command='SET max_statement_time = 0, innodb_strict_mode = 0' "$@"
 }
 
 list_databases() {

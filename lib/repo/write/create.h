@@ -12,6 +12,7 @@
  * in repo/format/, and old backups must stay readable. */
 #pragma once
 
+#include "base/proc.h"
 #include "base/progress.h"
 #include "repo/files/walk.h"
 #include "repo/repo.h"
@@ -27,6 +28,9 @@ typedef struct cx_create_stream {
     const char *const *argv, *const *env; /* as in cx_proc_spec; argv NULL: what comes on stdin */
     int64_t timeout_ms;                   /* 0: none */
     cx_err *failure; /* gets the error of a failed command without its output; may be NULL */
+    /* Gets how the command has ended; may be NULL. True: its output is stored although its exit status is not 0. */
+    bool (*hear)(void *arg, const cx_proc_result *result, cx_faults *missing);
+    void *arg;
 } cx_create_stream;
 
 typedef struct cx_create_component {

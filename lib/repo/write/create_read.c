@@ -104,7 +104,9 @@ static bool run_stream(cx_item_reader *reader, const cx_create_stream *stream, c
         return cx_wrap(err, "%s", stream->path);
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "%s: its command has not ended in time", stream->path);
-    if (result.status == 0)
+    if ((stream->hear != NULL &&
+         stream->hear(stream->arg, &result, &reader->create->created->missing)) ||
+        result.status == 0)
         return true;
     cx_fail(err, CX_UNAVAILABLE, "%s: its command has failed with exit status %d", stream->path,
             result.status);

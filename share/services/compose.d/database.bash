@@ -62,7 +62,7 @@ inside() (
         cat || true # the status of the command counts
         read -ru "$gate"
     } | timeout --foreground "$limit" "$engine" exec --interactive ${owner:+"--user=$owner"} "$container" \
-        sh -c "echo; $(<"$parts/in-container.sh")" sh "$kind" "$@" | {
+        sh -c "echo; CX_SECOND_TRY=${CX_SECOND_TRY:+1}; $(cat "$parts/../mariadb-readable.sh" "$parts/in-container.sh")" sh "$kind" "$@" | {
         IFS= read -r first || true
         echo >&"$gate"
         [[ -z $first ]] || printf '%s\n' "$first" # Docker says there why it can't run the command

@@ -1,14 +1,16 @@
 # in-container.sh KIND ACTION [ARGUMENT…]: what compose does inside a database's container, by `sh -c`. Passwords never leave the container.
+# The text of mariadb-readable.sh comes before it.
 #
 #   owner    prints the server's UID:GID
 #   server   prints the server's pid, if it answers and can be dumped. The temporary server of a first start does not count
 #   dump     prints all databases and their users
-#   save     prints the databases of MariaDB that follow, without broken views
+#   save     prints the databases of MariaDB that follow
 #   user     prints the account that dumps MariaDB
 #   sql      runs stdin; the arguments go to the client
 #   configure   adds stdin to the settings of PostgreSQL
 #   put_back    takes stdin as the saved lines of the file of PostgreSQL that follows
 # shellcheck shell=sh
+# shellcheck disable=SC2154 # mariadb-readable.sh sets dump_status
 set -e
 kind=$1
 
@@ -170,18 +172,9 @@ dump_databases() {
         --single-transaction --routines --events --hex-blob --no-tablespaces --add-drop-database --databases "$@"
 }
 
-# After a table was dropped, a view of it can't be dumped.
 mariadb_save() {
-    names=$(mariadb_sql -e "SELECT CONCAT('--ignore-table=', table_schema, '.', table_name) FROM information_schema.tables
-        WHERE table_type = 'VIEW' AND (table_comment <> 'VIEW'
-        OR (table_schema, table_name) NOT IN (SELECT table_schema, table_name FROM information_schema.columns))")
-    set -- -- "$@"
-    while IFS= read -r name; do
-        [ -z "$name" ] || set -- "$name" "$@"
-    done <<END
-$names
-END
-    dump_databases "$@"
+    dump_readable dump_databases "$@"
+    exit "$dump_status"
 }
 
 mariadb_dump() {
@@ -195,9 +188,10 @@ END
     echo 'SET NAMES utf8mb4;'
     for_accounts "IF(host = '', CONCAT('SELECT ', QUOTE(CONCAT('CREATE ROLE IF NOT EXISTS ', account))),
         CONCAT('SELECT ', QUOTE(CONCAT('DROP USER IF EXISTS ', account)), '; SHOW CREATE USER ', account))"
-    [ $# = 0 ] || dump_databases -- "$@"
+    [ $# = 0 ] || dump_readable dump_databases "$@"
     for_accounts "'SHOW GRANTS FOR ', account"
     echo '-- MariaDB database cluster dump complete'
+    exit "$dump_status"
 }
 
 find_server

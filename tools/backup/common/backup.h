@@ -209,11 +209,12 @@ typedef struct backup_content {
     cx_exclude exclude;
     cx_create_stream *streams;
     size_t stream_count;
-    backup_command *commands; /* of the streams */
-    const char *stdin_path;   /* the path of the only stream, if that is stdin; else NULL */
-    const json_t *service;    /* the description; borrowed. NULL: it is of no service */
-    bool is_elsewhere;        /* the service has streams, but another host has its primary */
-    cx_err *command_failure;  /* of the service's last failed command, without its output */
+    backup_command *commands;   /* of the streams */
+    const char *stdin_path;     /* the path of the only stream, if that is stdin; else NULL */
+    const json_t *service;      /* the description; borrowed. NULL: it is of no service */
+    bool is_elsewhere;          /* the service has streams, but another host has its primary */
+    cx_err *command_failure;    /* of the service's last failed command, without its output */
+    struct backup_heard *heard; /* from its streams; NULL: it is of no service */
 } backup_content;
 
 /* As cx_services_load, in the order for their backups: those with dumps first, the rest of the host last, and else who has waited longest. So one whose

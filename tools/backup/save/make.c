@@ -1,12 +1,15 @@
 /* Makes a backup: chooses its type and its cache, and says and notes how it went. */
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "backup/common/backup.h"
 #include "backup/findings/findings.h"
 #include "backup/host/unsaved.h"
+#include "backup/services/heard.h"
 #include "backup/services/pause.h"
+#include "base/interrupt.h"
 #include "base/io.h"
 #include "base/scratch.h"
 #include "base/time.h"
@@ -17,6 +20,9 @@
 #include "service/service.h"
 
 enum { AUTO_FULL_MS = 24 * 60 * 60 * 1000, REMARKS_MAX = 10, REMARK_PATH_MAX = 200 };
+enum {
+    SECOND_TRY_WAIT_MS = 1000
+}; /* the ids of two interim backups differ only by their seconds */
 
 /* Chooses the type by what the destinations have. A full backup is due if there is none, if the
  * last one is a day old, or if it is for other recipients than today's. A destination that can't
@@ -280,6 +286,28 @@ static void remark_keys(const cx_run *run)
                    "kit has one of their identities");
 }
 
+/* Makes the backup once more if a stream asks for that, and adds what the streams have left out. */
+static bool create_with_streams(const cx_run *run, const backup_content *content,
+                                const cx_create_spec *spec, json_t *left_out, cx_created *created,
+                                cx_err *err)
+{
+    if (content == NULL || content->heard == NULL)
+        return backup_create_and_note(run, spec, created, err);
+    backup_begin_try(content, false);
+    if (!backup_create_and_note(run, spec, created, err)) {
+        if (!content->heard->asks_second_try || cx_interrupted())
+            return false;
+        cx_remark(run, "the dump is tried again: %s", err->message);
+        (void)poll(NULL, 0, SECOND_TRY_WAIT_MS);
+        cx_created_free(created);
+        backup_begin_try(content, true);
+        if (!backup_create_and_note(run, spec, created, err))
+            return false;
+    }
+    json_array_extend(left_out, content->heard->left_out);
+    return true;
+}
+
 bool backup_make(const cx_run *run, const cx_config *config, const backup_repos *repos,
                  const backup_keys *keys, const backup_job *job, json_t **document, cx_err *err)
 {
@@ -335,7 +363,7 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     if (!choose_cache(run, config, job, name, &cache, err))
         return false;
     spec.cache_dir = cache.path;
-    if (!backup_create_and_note(run, &spec, &created, err))
+    if (!create_with_streams(run, job->content, &spec, layout.named.left_out, &created, err))
         return false;
     if (recipients_changed)
         remark_keys(run);

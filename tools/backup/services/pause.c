@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/mark.h"
 #include "base/time.h"
+#include "heard.h"
 #include "service/notes.h"
 #include "service/service_command.h"
 
@@ -86,6 +87,7 @@ static bool run_step(backup_pause *pause, const char *what, cx_proc_spec spec, c
     spec.arg = pause;
     if (!cx_proc_run(&spec, &result, err))
         return cx_wrap(err, "%s", what);
+    backup_remark_notes(pause->run, &result);
     if (backup_check_status(&spec, &result, err))
         return true;
     cx_wrap(err, "%s", what);

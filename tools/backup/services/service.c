@@ -4,6 +4,7 @@
 #include "backup/common/backup.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "heard.h"
 #include "service/notes.h"
 #include "service/service_command.h"
 
@@ -70,7 +71,9 @@ static bool add_streams(const cx_config *config, const json_t *service, backup_c
             (cx_create_stream){.path = command->path,
                                .argv = (const char *const *)command->argv.items,
                                .env = (const char *const *)command->env.items,
-                               .failure = content->command_failure};
+                               .failure = content->command_failure,
+                               .hear = backup_hear_stream,
+                               .arg = content->heard};
     }
     return true;
 }
@@ -102,6 +105,7 @@ bool backup_describe(const cx_config *config, const json_t *service, backup_cont
 
     content->service = service;
     content->command_failure = cx_alloc(1, sizeof(cx_err));
+    content->heard = cx_alloc(1, sizeof *content->heard);
     add_texts(json_object_get(backup, "paths"), &content->paths);
     if (!cx_exclude_describe(&content->exclude, backup, err) ||
         (has_streams && !is_primary(config, content, &is_here, err))) {
@@ -139,6 +143,9 @@ void backup_content_free(backup_content *content)
     cx_free(&content->commands);
     cx_free(&content->streams);
     cx_free(&content->command_failure);
+    if (content->heard != NULL)
+        cx_json_free(&content->heard->left_out);
+    cx_free(&content->heard);
     cx_list_free(&content->paths);
     cx_exclude_free(&content->exclude);
     *content = (backup_content){0};

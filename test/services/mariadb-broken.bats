@@ -1,0 +1,128 @@
+#!/usr/bin/env bats
+# Backups of a real MariaDB that has views and tables which can't be dumped.
+# shellcheck disable=SC2016 # the quotes of SQL
+
+load ../bats/common
+load ../bats/backup-host
+
+services=$CX_ROOT/share/services
+PATH=$services:$PATH:/usr/sbin
+
+sql() {
+    mariadb --no-defaults --default-character-set=utf8mb4 --batch --skip-column-names --binary-mode "$@"
+}
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true # they share the server
+    need mariadbd
+    export MYSQL_UNIX_PORT=$BATS_FILE_TMPDIR/socket DATA=$BATS_FILE_TMPDIR/data USER
+    USER=$(id -un)
+    local options=(--no-defaults --datadir="$DATA" --innodb-log-file-size=8M --debug-no-sync)
+    mariadb-install-db "${options[@]}" --auth-root-socket-user="$USER" --skip-test-db --force >&2
+    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR start_daemon server mariadbd "${options[@]}" --user="$USER" --skip-networking --myisam-recover-options=OFF
+    wait_until 60 check-mariadb
+}
+
+teardown_file() {
+    [[ -z ${DATA-} ]] || BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR stop_daemon server TERM 60
+}
+
+setup() {
+    make_host
+    set_policy
+    sql -e 'DROP DATABASE IF EXISTS blog; CREATE DATABASE blog; CREATE TABLE blog.posts SELECT 7 AS id, 0 AS old'
+    describe "$services/save-mariadb"
+}
+
+# describe SAVE
+describe() {
+    echo "{user: $USER, backup: {streams: {all.sql: {save: [$1]}}}}" >etc/services/db.yaml
+}
+
+# load_newest: replaces the database by that of the newest backup.
+load_newest() {
+    sql -e 'DROP DATABASE blog'
+    cx-backup dump all.sql --name db --repo "$repo" | sql
+}
+
+add_broken_views() {
+    sql blog <<'SQL'
+CREATE VIEW v AS SELECT id, old FROM posts;
+CREATE VIEW `it's.$(ö) ``x``
+y` AS SELECT * FROM v;
+ALTER TABLE posts DROP COLUMN old;
+CREATE FUNCTION gone() RETURNS int RETURN 1;
+CREATE VIEW calls AS SELECT gone() AS one;
+DROP FUNCTION gone;
+CREATE USER gone;
+GRANT SELECT ON blog.* TO gone;
+CREATE DEFINER = gone VIEW orphan AS SELECT id FROM posts;
+CREATE VIEW upon AS SELECT id FROM orphan;
+DROP USER gone;
+CREATE VIEW good AS SELECT id FROM posts;
+SQL
+}
+
+assert_views_left_out() {
+    validate_schema cx-backup-create
+    assert_json '[.left_out[] | select(.on_purpose | not).path] | sort' \
+        '["view blog.calls","view blog.it'"'"'s.$(ö) `x`?y","view blog.orphan","view blog.upon","view blog.v"]'
+    load_newest
+    assert_equal "$(sql -e 'SELECT * FROM blog.good')" 7
+}
+
+@test "mariadb: broken views are left out and named, and the rest of the dump loads" {
+    add_broken_views
+    run -0 --separate-stderr cx-backup create --service db
+    assert_views_left_out
+}
+
+@test "mariadb: the dump in a container leaves broken views out, too" {
+    add_broken_views
+    # A container has only its own server among its processes.
+    {
+        echo '#!/bin/sh'
+        cat "$services/mariadb-readable.sh"
+        sed '/^find_server$/,$d' "$services/compose.d/in-container.sh"
+        echo "client=mariadb dumper=mariadb-dump user=$USER socket=--socket=$MYSQL_UNIX_PORT; mariadb_dump"
+    } | install /dev/stdin in-container
+    describe "/bin/sh, $PWD/in-container, mariadb"
+    run -0 --separate-stderr cx-backup create --service db
+    assert_views_left_out
+}
+
+@test "mariadb: a damaged table costs no other table, and the backup is incomplete" {
+    sql blog -e "CREATE TABLE halfway ENGINE MyISAM SELECT seq, repeat('x', seq % 200) FROM seq_1_to_2000; CREATE VIEW above AS SELECT seq FROM halfway;
+        CREATE TABLE closed ENGINE MyISAM SELECT 1 AS id; CREATE TABLE Closed (id int); CREATE TABLE foreign_engine (id int) ENGINE MEMORY; FLUSH TABLES"
+    truncate -s 100000 "$DATA/blog/halfway.MYD"
+    truncate -s 100 "$DATA/blog/closed.MYI"
+    sed -i s/MEMORY/ABSENT/ "$DATA/blog/foreign_engine.frm"
+
+    run -1 --separate-stderr cx-backup create --service db
+
+    assert_json '[.verified, ([.missing[].path] | sort), (.left_out[] | select(.on_purpose | not).path)]' \
+        '[false,["table blog.Closed","table blog.closed","table blog.foreign_engine","table blog.halfway"],"view blog.above"]'
+    load_newest
+    assert_equal "$(sql blog -e 'SHOW TABLES; SELECT id FROM posts' | xargs)" 'posts 7'
+}
+
+@test "mariadb: a dump that a TRUNCATE has ended is tried again" {
+    sql blog -e "CREATE TABLE big SELECT repeat('x', 1000) FROM seq_1_to_5000; CREATE TABLE cache SELECT 1 AS id"
+    # The dump waits for its reader, who truncates a later table meanwhile.
+    install /dev/stdin save <<END
+#!/bin/bash
+set -o pipefail
+$services/save-mariadb | {
+    sed -u '/^CREATE TABLE .big/q'
+    ! mkdir $PWD/once 2>/dev/null || mariadb --no-defaults -e 'TRUNCATE blog.cache'
+    cat
+}
+END
+    describe "/bin/bash, $PWD/save"
+
+    run -0 cx-backup create --service db
+
+    assert_output --partial 1412
+    load_newest
+    assert_equal "$(sql blog -e 'SELECT count(*) FROM big')" 5000
+}
