@@ -264,6 +264,30 @@ static void the_patching_is_critical_until_a_newer_run_is_well(void **state)
     }
 }
 
+static void only_a_patching_that_has_ended_well_ends_the_alert(void **state)
+{
+    static const struct {
+        const char *runs;
+        bool ends_alert;
+    } rows[] = {
+        {PATCH("10:00:00", "failed", "") "," PATCH("11:59:00", "running", ",'alive':true"), false},
+        {PATCH("10:00:00", "failed", "") "," PATCH("11:59:00", "running", ""), false},
+        {PATCH("10:00:00", "failed", "") "," PATCH("11:59:00", "ok", ""), true},
+    };
+    cx_health_policy policy;
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free) json_t *runs = runs_of(rows[i].runs), *checks = json_array();
+
+        assert_true(cx_health_check_patching(&policy, runs, ms_at("12:00:00"), checks));
+        assert_int_equal(json_is_true(json_object_get(json_array_get(checks, 0), "inconclusive")),
+                         !rows[i].ends_alert);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +295,7 @@ int main(void)
         cmocka_unit_test(a_job_stays_expected_until_its_host_says_that_it_is_gone),
         cmocka_unit_test(the_jobs_of_a_host_that_has_left_are_forgotten),
         cmocka_unit_test(the_patching_is_critical_until_a_newer_run_is_well),
+        cmocka_unit_test(only_a_patching_that_has_ended_well_ends_the_alert),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -446,7 +446,10 @@ bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs
         cx_buffer_addf(&text, "waits for %s, which may be rebooting", node_id);
     else
         add_outcome(&text, run);
-    if (has_stopped)
+    if (cx_run_has_status(run, "rolled_back"))
+        cx_buffer_add_text(&text,
+                           ". No host is patched until `sudo caxton maintenance patch --dismiss`");
+    else if (has_stopped)
         cx_buffer_addf(&text,
                        ". No host is patched until `sudo caxton maintenance patch --resume` on %s, "
                        "or `--dismiss` on any host",
@@ -455,5 +458,7 @@ bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs
                 has_stopped ? CX_HEALTH_CRITICAL : CX_HEALTH_OK, (const char *)text.data, checks);
     if (has_stopped)
         json_object_set_new(json_array_get(checks, place), "repeat_on", cx_json_text(node_id));
+    else if (!cx_run_has_status(run, "ok")) /* a repair that is under way may still fail */
+        cx_mark_inconclusive(json_array_get(checks, place));
     return true;
 }
