@@ -3,6 +3,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=own-unit.bash
+source "${BASH_SOURCE[0]%/*}/own-unit.bash"
 
 # Nobody is asked, changed configuration files stay, and no other service is restarted or removed on the way. The
 # messages are in English, since lock_holder reads them.
@@ -24,6 +26,15 @@ lock_holder() {
     fi
     unit=$(sed -n 's,^0::.*/\([^/]*\.service\)$,\1,p' "/proc/$pid/cgroup" 2>/dev/null) || true
     echo "$lock, which $(cat "/proc/$pid/comm" 2>/dev/null) (pid $pid${unit:+ of $unit}) holds"
+}
+
+# describe_failure STATUS: prints how the last command has ended, with the errors of apt and dpkg, or else with its last lines.
+describe_failure() {
+    local ending="exit status $1" words
+    (($1 != 124)) || ending+=" (it did not end within $command_timeout s)"
+    words=$(grep -ahE '^(E:|dpkg:) ' "$scratch/output" "$scratch/errors" | sed -n 1,3p) ||
+        words=$(grep -ah '[^[:space:]]' "$scratch/output" "$scratch/errors" | tail -n 2) || words="it has printed nothing"
+    echo "$ending: $(paste -sd ' ' <<<"$words" | tr -d '[:cntrl:]' | cut -c-400)"
 }
 
 # run_apt WHAT COMMAND…: runs apt or dpkg, again and again while somebody else has one of their locks, as the daily update does.

@@ -14,17 +14,18 @@ apt_upgrade=("${apt_get[@]}" "${apt_ours[@]}" upgrade --with-new-pkgs)
 
 # run_limited SECONDS COMMAND…: what changes packages runs in a unit of its own, because a lost lock or terminal must not end dpkg.
 run_limited() {
-    local launcher=(setsid --wait)
-    [[ -z ${changes_packages-} || ! -d /run/systemd/system || -n ${CX_CONFIG-} ]] ||
-        launcher=(systemd-run --quiet --collect --description="caxton maintenance patch: apt" --uid=root --property=Type=oneshot
-            --property=KillMode=process "--property=StandardOutput=append:$scratch/output" "--property=StandardError=append:$scratch/errors")
-    (close_inherited && exec "${launcher[@]}" timeout -k 5 "$@") </dev/null >"$scratch/output" 2>"$scratch/errors"
+    if [[ -n ${changes_packages-} && -d /run/systemd/system && -z ${CX_CONFIG-} ]]; then
+        : >"$scratch/output"
+        : >"$scratch/errors"
+        run_as_unit "caxton maintenance patch: apt" "$scratch/output" "$scratch/errors" timeout -k 5 "$@"
+    else
+        (close_inherited && exec setsid --wait timeout -k 5 "$@") </dev/null >"$scratch/output" 2>"$scratch/errors"
+    fi
 }
 
 judge_command() { # WHAT STATUS
     [[ -z $journal ]] || cat "$scratch/output" "$scratch/errors" >>"$run_dir/apt.log"
-    (($2 == 0)) || fail_step "$1: exit status $2: $(cat "$scratch/output" "$scratch/errors" |
-        grep -m 3 -E '^(E:|dpkg:) ' | paste -sd ' ' | tr -d '[:cntrl:]' | cut -c-400)"
+    (($2 == 0)) || fail_step "$1: $(describe_failure "$2")"
 }
 
 keep_quiet() { :; } # the drain's quiet time covers the waits for apt
@@ -81,7 +82,7 @@ run_hook() {
     done
     run_limited "$command_timeout" env -C / "CX_NODE=$own" "${hook[@]}" || status=$?
     cat "$scratch/output" "$scratch/errors" | tail -c 65536 >"$run_dir/$1.log"
-    ((status == 0)) || fail_step "patching.$1: exit status $status: $(tail -n 1 "$run_dir/$1.log" | tr -d '[:cntrl:]' | cut -c-400)"
+    ((status == 0)) || fail_step "patching.$1: $(describe_failure "$status")"
 }
 
 # ---- room

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/patching.md on one host: an update restarts only what it concerns, and the command in a failed turn's page takes it back.
-# shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+# bats file_tags=long
 
 load journey
 load repository
@@ -52,6 +52,7 @@ patch_now() {
 
 main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
 
+# bats test_tags=night
 @test "patching: the daemons with a replaced library restart, also those of cx, and a client keeps its connection to PostgreSQL" {
     local admin node
     admin=$(main_pid admin) node=$(main_pid cx-node)
@@ -66,6 +67,7 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
     run -1 grep /page "$HOOKED/received"
 }
 
+# bats test_tags=night
 @test "patching: the command in the page undoes an update that breaks the site, though no source has the old version" {
     publish_theme 2 600
     run -1 patch_now
@@ -80,6 +82,7 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
     on node-1 systemctl is-active client
 }
 
+# bats test_tags=night
 @test "patching: a daemon that ends quietly after its restart fails the turn, and runs again after the rollback" {
     publish_library 3 'exit 0'
     run -1 patch_now
@@ -89,4 +92,38 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
 
     on node-1 systemctl is-active admin
     on node-1 systemctl is-active client
+}
+
+# An update of libc has systemd's own package do that, by a trigger.
+@test "patching: a turn and its rollback outlast a trigger that has systemd execute itself again, and page nobody" {
+    local before pages
+    install -D -m 644 /dev/stdin "$BATS_FILE_TMPDIR/manager-1/DEBIAN/triggers" <<<'interest-noawait /usr/lib/base'
+    publish manager 1 true '[ "$1" = triggered ] || exit 0
+        systemctl daemon-reexec; systemctl try-restart dbus; sleep 2; systemctl daemon-reexec; echo ended >>/var/log/manager'
+    publish base 1
+    on node-1 bash -ec 'apt-get update -qq; apt-get install -qq base; apt-get install -qq manager; : >/var/log/manager'
+    publish_only base 2 true 'touch /run/reboot-required'
+    before=$(<"$MACHINES/node-1.pid") pages=$(grep -c '/page.*firing' "$HOOKED/received" || true)
+
+    run patch_now
+    wait_until 180 turns_are ok
+
+    [[ $(<"$MACHINES/node-1.pid") != "$before" ]]
+    assert_equal "$(on node-1 dpkg-query -W -f '${Version}' base) $(on node-1 cat /var/log/manager)" "2 ended"
+
+    follow node-1 doc/patching.md "Take an update back"
+    as_user node-1 'sudo caxton maintenance patch --now --yes' </dev/null
+
+    assert_equal "$(on node-1 dpkg-query -W -f '${Version}' base) $(on node-1 cat /var/log/manager | xargs)" "1 ended ended"
+    on node-1 apt-mark showhold | grep -x base
+    assert_equal "$(grep -c '/page.*firing' "$HOOKED/received")" "$pages"
+}
+
+@test "patching: a step of a service has the exit status of its command, also after systemd has executed itself again" {
+    as_user node-1 'sudo caxton edit services/admin --from -' <<<'{unit: admin, drain: [sh, -c, "systemctl daemon-reexec; sleep 2; test -e /run/may-drain"]}'
+    run --separate-stderr -69 on node-1 caxton service drain admin
+    assert_regex "$stderr" "exit status 1: it has printed nothing"
+    on node-1 touch /run/may-drain
+    run --separate-stderr -0 on node-1 caxton service drain admin
+    assert_json .state drained
 }

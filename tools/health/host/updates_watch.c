@@ -31,18 +31,26 @@ struct updates_watch {
     int64_t failing_since_ms; /* wall time; 0: the last command has worked */
     json_t *facts;            /* NULL: none yet */
     json_t *stale_pids;
+    bool has_systemd;
     bool is_asking;
     bool has_worked; /* the worker's, while is_asking */
 };
 
+static uint64_t stamp_file(const char *path)
+{
+    struct stat about;
+
+    return stat(path, &about) == 0
+               ? (uint64_t)about.st_mtim.tv_sec * 1000000000 + (uint64_t)about.st_mtim.tv_nsec
+               : 0;
+}
+
 static uint64_t stamp_inputs(const updates_watch *watch)
 {
     uint64_t stamp = cx_services_stamp(watch->config);
-    struct stat about;
 
     for (size_t i = 0; i < watch->inputs.count; i++)
-        if (stat(watch->inputs.items[i], &about) == 0)
-            stamp += (uint64_t)about.st_mtim.tv_sec * 1000000000 + (uint64_t)about.st_mtim.tv_nsec;
+        stamp += stamp_file(watch->inputs.items[i]);
     return stamp;
 }
 
@@ -57,14 +65,25 @@ static bool has_stale_process_ended(const updates_watch *watch)
     return false;
 }
 
+static bool succeeds(const char *const *argv)
+{
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = COMMAND_MS};
+
+    return cx_proc_run(&spec, &result, &(cx_err){0}) && result.status == 0;
+}
+
+/* Runs the command. systemd-run fails as soon as systemd executes itself again. A start then waits for the unit if it still
+ * runs, and a new report shows that one which is gone has ended well. */
 static void run_command(void *arg)
 {
+    static const char *const await_unit[] = {"systemctl", "start", "cx-updates.service", NULL};
     updates_watch *watch = arg;
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    const cx_proc_spec spec = {.argv = (const char *const *)watch->argv.items,
-                               .timeout_ms = COMMAND_MS};
+    CX_AUTO(cx_free) char *path = updates_path(watch->config, UPDATES_REPORT);
+    uint64_t stamp = stamp_file(path);
 
-    watch->has_worked = cx_proc_run(&spec, &result, &(cx_err){0}) && result.status == 0;
+    watch->has_worked = succeeds((const char *const *)watch->argv.items) ||
+                        (watch->has_systemd && (succeeds(await_unit) || stamp_file(path) != stamp));
 }
 
 /* Takes the saved report, without its long lists. After a failure, the findings of the last report stay. */
@@ -108,6 +127,7 @@ bool updates_watch_open(struct event_base *loop, const cx_config *config, bool h
         return true;
     *owner = watch = cx_alloc(1, sizeof *watch);
     watch->config = config;
+    watch->has_systemd = has_systemd;
     watch->argv = host_split(has_systemd ? IN_UNIT : "", " ");
     cx_list_take(&watch->argv, cx_proc_sibling("cx-health"));
     cx_list_add(&watch->argv, "updates");
