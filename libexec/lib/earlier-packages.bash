@@ -94,20 +94,29 @@ list_lost_packages() {
     "${apt_install[@]}" --simulate "$@" 2>/dev/null | awk '$1 == "Remv" {print $2}' | grep -vxFf <(list_added_packages) || true
 }
 
-# install_earlier_packages [UNIT…]: the UNITs are for reset_limits_in_dpkg. The added packages stay if something else needs one by now.
+hold_kept_packages() {
+    local names
+    mapfile -t names < <(list_kept_packages)
+    run_apt "apt-mark hold" apt-mark hold "${names[@]}"
+}
+
+# install_earlier_packages [UNIT…]: installs and holds them. The UNITs are for reset_limits_in_dpkg. The added packages stay if
+# something else needs one by now. An installation that fails may have taken some back, which no turn must update again.
 install_earlier_packages() {
     # shellcheck disable=SC2034 # run_limited reads changes_packages
-    local name lost automatic files=() removals=() changes_packages=true
+    local name lost automatic status=0 files=() removals=() changes_packages=true
     local apt_install=("${apt_get[@]}" install --allow-downgrades --allow-change-held-packages --no-install-recommends)
     for name in $(list_replaced_packages); do files+=("$earlier_dir/$name.deb"); done
-    ((${#files[@]})) || return 0
+    ((${#files[@]})) || { hold_kept_packages && return; }
     for name in $(list_added_packages); do removals+=("$name-"); done
     if [[ -n $(list_lost_packages "${files[@]}" "${removals[@]}") ]]; then removals=(); fi
     lost=$(list_lost_packages "${files[@]}" "${removals[@]}" | xargs)
     [[ -z $lost ]] || fail_step "no package was changed, because these need the new versions: $lost"
     mapfile -t automatic < <(list_kept_packages | xargs apt-mark showauto) # apt takes a package that we name for a chosen one
     reset_limits_in_dpkg "$@"
-    install_chosen "the earlier versions" "${files[@]}" "${removals[@]}"
+    (install_chosen "the earlier versions" "${files[@]}" "${removals[@]}") || status=$?
+    hold_kept_packages
     if ((${#automatic[@]})); then run_apt "apt-mark auto" apt-mark auto "${automatic[@]}"; fi
+    ((status == 0)) || exit "$status"
     [[ -z $(list_replaced_packages) ]] || fail_step "apt has not taken back: $(list_replaced_packages | xargs)"
 }

@@ -3,6 +3,11 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+# is_rollback: tells the direction of the run in $run_dir. A rollback of release 0.6.0 shows it only by its steps.
+is_rollback() {
+    [[ $(parameter to) == earlier ]] || records "$run_dir" | jq -se 'any(.[]; .phase == "rollback")' >/dev/null
+}
+
 # drain_for_rollback: the update may have broken a service's drain, which must not keep the repair from it.
 drain_for_rollback() {
     await_work
@@ -15,13 +20,11 @@ drain_for_rollback() {
 
 # install_and_hold: the scripts of the packages may stop daemons, as in a turn.
 install_and_hold() {
-    local units names
+    local units
     mapfile -t units < <(list_left_down)
-    mapfile -t names < <(list_kept_packages)
     note_running_daemons 2>/dev/null || true # there may be no room for it
     install_earlier_packages "${units[@]}"
-    run_apt "apt-mark hold" apt-mark hold "${names[@]}"
-    detail=${names[*]}
+    detail=$(list_kept_packages | xargs)
 }
 
 restart_for_rollback() {
@@ -44,13 +47,13 @@ roll_back_host() {
     local text="the earlier versions are installed and held; when a fix is out: \`sudo apt-mark unhold $1\`"
     take_steps rollback "$own" drain=drain_for_rollback install=install_and_hold restart=restart_for_rollback \
         check=check_rollback resume=step_resume
-    forget_earlier_packages
-    forget_daemons
     if (($(cluster_nodes | wc -l) == 1)); then
         end_run 'done' "$text"
     else
         record rollback other_hosts failed "the other hosts need the holds, too: \`sudo apt-mark hold $1\`"
         end_run rolled_back "$text. No host is patched until \`sudo caxton maintenance patch --dismiss\`"
     fi
+    forget_earlier_packages # not before the end: a resumed run needs them
+    forget_daemons
     tell_cluster
 }

@@ -259,6 +259,50 @@ publish_shop() {
     caxton maintenance patch --dismiss
 }
 
+# update_shop: a turn takes it from version 1, whose script runs $apt/script once that exists, to version 2.
+update_shop() {
+    postinst="[ ! -e '$apt/script' ] || . '$apt/script'" publish shop 1 && install_packages shop
+    apt-mark auto shop
+    rm -rf "$dir/node-1/etc/services"
+    policy '{time: "03:00", reboot: never, watch: 0s}'
+    start_daemon checks cx-health run-checks
+    publish shop 2 && apt-get update -qq
+    wait_until 30 is_free_to_go
+    caxton maintenance patch --now
+}
+
+newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
+
+@test "a rollback whose installation fails holds its packages, and --resume ends it as a rollback" {
+    local id
+    update_shop
+    echo false >"$apt/script"
+    run -1 caxton maintenance patch --rollback
+    assert_output --partial "error processing package shop"
+    assert_equal "$(package_state shop), $(apt-mark showhold), $(apt-mark showauto)" "1 half-configured, shop, shop"
+    read -r id _ < <(newest_run)
+    rm "$apt/script"
+
+    caxton maintenance patch --resume
+
+    assert_equal "$(package_state shop), $(apt-mark showhold), $(apt-mark showauto), $(newest_run)" "1 installed, shop, shop, $id ok"
+}
+
+@test "a rollback of release 0.6.0 that was killed with -9 is resumed as a rollback" {
+    local tree
+    need_history 66d3e40b
+    tree=$("$CX_ROOT/test/compat/build-release" 66d3e40 all)
+    update_shop
+    echo "kill -9 \$(cut -d ' ' -f 1 \"\$(ls -d '$(cx-runs journal place --raw)'/patch/*/pid | tail -n 1)\")" >"$apt/script"
+    run ! env CX_BUILD="$tree/build" "$tree/libexec/patch" --rollback
+    rm "$apt/script"
+    assert_equal "$(apt-mark showhold)" ""
+
+    caxton maintenance patch --resume
+
+    assert_equal "$(package_state shop), $(apt-mark showhold)" "1 installed, shop"
+}
+
 @test "the last way back outlasts turns that fail before their installation, or keep no package" {
     publish shop 1 && publish other 1 && publish linux-image-test 1 && install_packages shop other linux-image-test
     rm -rf "$dir/node-1/etc/services"
