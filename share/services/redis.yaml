@@ -7,7 +7,7 @@ checks:
   port: {tcp: "127.0.0.1:6379"}
   answer: {exec: [/usr/share/cx/services/check-redis]}   # it takes writes
 backup:
-  before: [/usr/share/cx/services/save-redis]   # Redis writes its data to disk first
+  before: [/usr/share/cx/services/save-redis]   # Redis writes its data to disk first, unless it keeps none there
   paths: [/etc/redis, /var/lib/redis]
   verify: [redis-check-rdb, var/lib/redis/dump.rdb]   # in a drill: reads every key of the restored file
 logs: [/var/log/redis/*.log]

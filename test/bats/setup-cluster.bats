@@ -3,6 +3,7 @@
 # bats file_tags=long
 
 load common
+load redis
 load sshd
 
 setup_file() {
@@ -64,6 +65,17 @@ refused() {
     cx-config pull settings
     assert_equal "$(find settings -type f)" ""
     [[ ! -e backups ]]
+}
+
+@test "setup: it says that a Redis without persistence has no data in the backup, and names a file of old data" {
+    start_redis 'save ""'
+    call_redis save
+    sed -i 's|"undescribed": \[\]|"undescribed": [{"kind": "redis", "name": "redis"}]|' remote
+    set_up --dry-run
+    assert_regex "$stderr" "node-1: .*only its configuration.*$PWD/redis/data/dump.rdb"
+    call_redis config set save '60 1'
+    set_up --dry-run
+    refute_regex "$stderr" "only its configuration|dump.rdb"
 }
 
 @test "setup: it names each path that it adds, and leaves the target of a link to discover" {

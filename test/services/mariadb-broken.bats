@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Backups of a real MariaDB that has views and tables which can't be dumped.
+# Backups of a real MariaDB that has views and tables which can't be dumped, or which make writers wait.
 # shellcheck disable=SC2016 # the quotes of SQL
 
 load ../bats/common
@@ -125,4 +125,13 @@ END
     assert_output --partial 1412
     load_newest
     assert_equal "$(sql blog -e 'SELECT count(*) FROM big')" 5000
+}
+
+@test "mariadb: the advice converts the tables that make writers wait, and no others" {
+    sql blog -e 'CREATE TABLE `o``ld` (id int) ENGINE MyISAM; CREATE TABLE search (id int) ENGINE Aria; CREATE TABLE heap (id int) ENGINE MEMORY'
+    run -0 advise-mariadb
+    assert_equal "${#lines[@]}" 3
+    sed 1d <<<"$output" | sql
+    run -0 advise-mariadb
+    assert_output ""
 }

@@ -88,11 +88,31 @@ static bool let_user_in(const char *scratch, const char *data, const json_t *bac
     return drill_open_scratch(scratch, user, err);
 }
 
+/* Returns the words of `verify`, as a new reference. A Redis that keeps nothing on disk has no file to check, and only the script
+ * that saves it can tell. So that script gets the command, whichever release has written the service file. */
+static json_t *choose_command(const json_t *backup)
+{
+    json_t *before = json_object_get(backup, "before"), *verify = json_object_get(backup, "verify");
+    const char *first = json_string_value(json_array_get(before, 0)) ?: "";
+    const char *last = json_string_value(json_array_get(before, json_array_size(before) - 1)) ?: "";
+    json_t *words;
+
+    if (!cx_ends_with(json_string_value(json_array_get(verify, 0)) ?: "", "-check-rdb") ||
+        !cx_ends_with(last, "/services/save-redis") ||
+        (json_array_size(before) > 1 && !cx_ends_with(first, "env")))
+        return json_incref(verify);
+    words = json_copy(before);
+    json_array_append_new(words, json_string("--verify"));
+    json_array_extend(words, verify);
+    return words;
+}
+
 bool drill_verify(const cx_config *config, const restore_backup *backup, const json_t *service,
                   const char *scratch, const char *data, int64_t timeout_ms, char **summary,
                   cx_err *err)
 {
     const json_t *described = json_object_get(service, "backup");
+    CX_AUTO(cx_json_free) json_t *words = choose_command(described);
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
@@ -101,8 +121,7 @@ bool drill_verify(const cx_config *config, const restore_backup *backup, const j
     cx_list_take(&env, cx_format("CX_RESTORED=%s", data));
     cx_list_take(&env, cx_format("PWD=%s", data));
     if (!choose_user(backup, service, &user, err) ||
-        !cx_service_command_as(service, json_object_get(described, "verify"), config->node_id,
-                               &user, &argv, &env, err) ||
+        !cx_service_command_as(service, words, config->node_id, &user, &argv, &env, err) ||
         (user.uid != geteuid() && !let_user_in(scratch, data, described, &user, err)) ||
         !cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
                                      .env = (const char *const *)env.items,

@@ -113,6 +113,7 @@ def no_things:
     firewall: any(all_of("has")[]; .[0] == "firewall"),
     logs: (all_of("log")[:1000] | map({path: .[4], user: .[1], group: .[2], mode: .[3]})),
     left_out: words("left_out"),
+    notes: words("note"),
     problems: (all_of("problem") | map({name: .[0], reason: .[1]}))
 }
 | .inventory = no_things
