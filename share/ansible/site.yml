@@ -5,6 +5,11 @@
   hosts: cx
   become: "{{ cx_become }}"
   gather_facts: false
+  pre_tasks:
+    - name: Look at the settings
+      ansible.builtin.import_role:
+        name: cx_settings
+        tasks_from: guard
   roles:
     - cx_install
     - cx_ca

@@ -42,7 +42,7 @@ has_come() {
     assert_output --partial "added services/files.yaml"
     has_members node-3 "web-1 web-2 web-3"
     for name in node-{1,2,3}; do
-        jq -e '.ok and ([.backups[].name] == [null, "files"])' "$MACHINES/$name/var/lib/caxton/drill.json"
+        jq -e '.ok and ([.backups[].name] | sort == [null, "files", "rest-of-host"])' "$MACHINES/$name/var/lib/caxton/drill.json"
         run -1 grep -E 'cxj1\.|your-secret-topic' < <(on "$name" journalctl)
     done
 }
@@ -52,6 +52,17 @@ has_come() {
     assert_unchanged 3
     play --check
     assert_unchanged 3
+}
+
+@test "ansible: the play leaves the kit valid" {
+    as_user node-1 'echo "a long passphrase of the team" >passphrase'
+    follow node-1 "$page" "The recovery kit" 1 's/$/ --passphrase-file passphrase/' >&2
+
+    play
+
+    assert_success
+    on node-1 caxton backup create --all-names >&2
+    as_user node-1 'sudo caxton backup kit check recovery-kit.age --passphrase-file passphrase' >&2
 }
 
 @test "ansible: one host is added and one removed by editing the inventory" {

@@ -7,3 +7,6 @@ cx_backup_destinations: []
 cx_backup_rest_of_host: false
 # 5m, 10m, 15m, 30m or hourly: how often the hosts make incremental backups. Empty: as the policy says.
 cx_backup_every: ""
+# Files of the settings, such as services/redis.yaml, whose backups this run may end although no play has written them: a list, or
+# names with commas.
+cx_end_backups: []

@@ -2,9 +2,6 @@
 - name: Apply the settings
   when: inventory_hostname == cx_plan.ca_host
   any_errors_fatal: true
-  vars:
-    cx_settings_found: "{{ cx_settings | cx_find(cx_common_places) | select('directory') | list if cx_settings else [] }}"
-    cx_settings_destinations: "{{ [cx_backup_destinations] | flatten | select | list }}"
   block:
     - name: Stop without the directory
       ansible.builtin.fail:
@@ -13,15 +10,7 @@
 
     - name: Apply the settings
       cx_command:
-        argv:
-          - bash
-          - -c
-          - "{{ lookup('file', 'apply-settings') }}"
-          - apply-settings
-          - "{{ cx_settings }}"
-          - "{{ cx_settings_destinations | to_json }}"
-          - "{{ 'with-rest' if cx_backup_rest_of_host | bool else 'as-it-is' }}"
-          - "{{ cx_backup_every }}"
+        argv: "{{ cx_settings_argv }}"
         config: "{{ cx_config }}"
         stdin: "{{ lookup('cx_archive', cx_settings_found | first) if cx_settings else omit }}"
       register: cx_settings_applied

@@ -1,0 +1,112 @@
+#!/usr/bin/env bats
+# What the play does to the backups of a local cluster that `caxton setup` or a person has changed.
+
+load common
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster
+    local-cluster up --nodes 1 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    mkdir -p "$BATS_FILE_TMPDIR/home/.config"
+    ln -s "$CX_CLUSTER_DIR/operator" "$BATS_FILE_TMPDIR/home/.config/caxton"
+}
+
+teardown_file() {
+    local-cluster down --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    export CX_CONFIG=$CX_CLUSTER_DIR/node-1/etc/config.yaml CX_CERT_DIR=$CX_CLUSTER_DIR/operator HOME=$BATS_FILE_TMPDIR/home
+    unset SUDO_USER
+    cd "$BATS_TEST_TMPDIR" || return
+    mkdir -p empty settings/{services,policies,secrets}
+    cx-config apply empty --allow-empty --force >.emptied
+    echo 'backup: {paths: [/srv/files]}' >settings/services/files.yaml
+    echo "backup: {destinations: [{type: local, path: $PWD/first}]}" >settings/policies/backup.yaml
+    echo topic >settings/secrets/ntfy
+    play >.played
+}
+
+# play [OPTION…]: runs the role's script as the play does.
+play() {
+    tar -cz -C settings . | base64 | "$CX_ROOT/share/ansible/roles/cx_settings/files/apply-settings" "${name-settings}" "${destinations:-[]}" as-it-is "" "$@"
+}
+
+newest_version() {
+    cx-config history --json | jq -r '.versions[0].id'
+}
+
+# assert_stops FILES: also in a dry run, and for a login that is no owner yet.
+assert_stops() {
+    local before
+    before=$(newest_version)
+    HOME=$PWD run -73 play --dry-run
+    run -73 play
+    assert_output --regexp "cx_end_backups=$1\$"
+    assert_equal "$(newest_version)" "$before"
+}
+
+@test "ansible: the play keeps the backups that others have added, until it has taken them over or is told to end them" {
+    caxton edit services/rest-of-host --from - <<<'backup: {rest_of_host: true}'
+    caxton edit services/db --from - <<<'backup: {streams: {all.sql: {save: [/bin/date]}}}'
+    caxton edit services/files --from - <<<'backup: {paths: [/srv/files, /srv/more]}'
+    caxton edit services/page --from - <<<'checks: {port: {tcp: "127.0.0.1:1"}}'
+    assert_stops services/db.yaml,services/files.yaml,services/rest-of-host.yaml
+    assert_output --partial "caxton config pull settings"
+
+    echo 'backup: {paths: [/srv]}' >settings/services/files.yaml
+    echo 'backup: {rest_of_host: true}' >settings/services/rest-of-host.yaml
+    run -0 --separate-stderr play --end-backups=services/db.yaml
+    assert_json '[.changes[] | select(.change == "removed").path]' '["services/db.yaml","services/page.yaml"]'
+
+    # This run changes nothing, and so leaves no version in the history.
+    caxton edit services/db --from - <<<'backup: {paths: [/srv/db]}'
+    cx-config pull settings
+    run -0 --separate-stderr play
+    assert_json .changed false
+    rm settings/services/db.yaml
+    run -0 --separate-stderr play
+    assert_json '[.changes[].path]' '["services/db.yaml"]'
+}
+
+@test "ansible: a file of a play is removed with its line, also if an earlier release ran that play; the kit's recipient stays" {
+    local recipient
+    recipient=$(cx-backup keygen --output keys --quiet >.keygen && grep -m 1 '^age1' keys/recipients*)
+    cx-config add-recipient "$recipient" --ca "$(printf %064d 0)"
+    rm "${CX_CONFIG%/*}/ansible-settings" settings/services/files.yaml
+    run -0 --separate-stderr play
+    assert_json '[.changes[] | .change, .path]' '["removed","services/files.yaml"]'
+    grep -F "$recipient" "$(cx-config get data_dir --raw)-settings/current/version.json"
+}
+
+@test "ansible: the play keeps a storage that setup has chosen, and setup names the way on" {
+    cat >remote <<'END'
+#!/bin/sh
+shift 2
+[ "$2" = unsaved ] || exec "$@"
+echo '{"unsaved": [], "problems": [], "undescribed": [], "described": []}'
+END
+    chmod +x remote
+    CX_REMOTE=$PWD/remote run -0 caxton setup --yes --dry-run </dev/null
+    assert_output --partial "caxton config pull settings"
+
+    cx-config pull pulled
+    echo "backup: {destinations: [{type: local, path: $PWD/second}]}" >pulled/policies/backup.yaml
+    echo "$PWD/first" >pulled/secrets/earlier-storage
+    cx-config apply pulled --message "caxton setup"
+    assert_stops policies/backup.yaml,secrets/earlier-storage
+    name="" destinations='["/backup/third"]' assert_stops policies/backup.yaml
+}
+
+# bats test_tags=long
+@test "ansible: the playbook stops before its first role" {
+    need ansible-playbook
+    caxton edit services/rest-of-host --from - <<<'backup: {rest_of_host: true}'
+    printf '%s\n' '[cx]' "node-1 ansible_connection=local ansible_python_interpreter=/usr/bin/python3 cx_config=$CX_CONFIG" >inventory
+
+    # --check keeps a play that does not stop away from this machine.
+    run -2 env PYTHONDONTWRITEBYTECODE=1 timeout 300 ansible-playbook -i inventory "$CX_ROOT/share/ansible/site.yml" --check \
+        -e 'cx_settings=settings cx_become=false' </dev/null
+
+    assert_output --partial cx_end_backups=services/rest-of-host.yaml
+    refute_output --partial 'TASK [cx_install'
+}
