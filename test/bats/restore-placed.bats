@@ -123,6 +123,20 @@ list_kept() {
     [[ -e $new/frozen/gone ]]
 }
 
+@test "a database that is open here stays, and comes with the next run after it is closed" {
+    sqlite3 "$old/notes.db" 'CREATE TABLE t AS SELECT 1 AS x'
+    cp "$old"/{notes,gone}.db
+    move
+    rm "$old/gone.db"
+    sqlite3 "$old/notes.db" 'UPDATE t SET x = 2'
+    back_up
+    before='exec 8</srv/shop/notes.db 9</srv/shop/gone.db; trap : EXIT;' run -1 --separate-stderr fetch
+    assert_json '[.left_out[] | select(.holders).name]' '["/srv/shop/notes.db"]'
+    [[ -e $new/gone.db ]]
+    fetch
+    assert_equal "$(sqlite3 "$new/notes.db" 'SELECT x FROM t') $(ls "$new")" '2 notes.db'
+}
+
 @test "a hard link that was changed here is put aside under each name" {
     put "$old"/{stays,gone-1,replaced-1}
     ln "$old"/gone-{1,2}

@@ -10,6 +10,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "repo/files/beneath.h"
+#include "repo/files/snapshot.h"
 #include "restore.h"
 
 enum { READ_SIZE = 64 * 1024 };
@@ -122,4 +123,88 @@ bool restore_compare_file(const restore_backup *backup, cx_content_entry *entry,
                                               .filter_arg = entry,
                                               .sink = &sink},
                            cx_manifest_find(backup->manifest, entry->component), err);
+}
+
+/* ---- SQLite databases */
+
+static bool has_digest(const char *path, const cx_content_entry *entry)
+{
+    CX_AUTO(cx_fd_close)
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    cx_err ignored;
+
+    return fd >= 0 && restore_compare_digest(fd, entry, &ignored);
+}
+
+/* Takes a snapshot as the backup does: root lets the owner of a database parse it. */
+static bool take_snapshot(const char *path, const struct stat *info, const char *copy, cx_err *err)
+{
+    if (geteuid() != 0 || info->st_uid == 0)
+        return cx_snapshot_take(path, copy, err);
+
+    CX_AUTO(cx_free) char *parent = restore_parent(path);
+    CX_AUTO(cx_fd_close) int folder = open(parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CX_AUTO(cx_user_free) cx_user owner = cx_user_by_id(info->st_uid, info->st_gid);
+
+    return folder >= 0 && cx_snapshot_take_as(&owner, folder, restore_name(path), copy, err);
+}
+
+/* The backup has either the file itself or a snapshot, whose header differs from that of its source. */
+bool restore_is_same_database(const char *path, const struct stat *info,
+                              const cx_content_entry *entry)
+{
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path), *copy = NULL;
+    CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
+    struct stat log;
+    const bool has_log = lstat(wal, &log) == 0 && log.st_size > 0;
+    cx_err ignored;
+
+    if (!S_ISREG(info->st_mode) || info->st_size > entry->size ||
+        (!has_log && info->st_size != entry->size) || !cx_snapshot_is_database(AT_FDCWD, path))
+        return false;
+    if (!has_log && has_digest(path, entry))
+        return true;
+    if (!cx_scratch_open(NULL, "cx-compare-", &scratch, &ignored))
+        return false;
+    copy = cx_path_join(scratch.path, "database");
+    return take_snapshot(path, info, copy, &ignored) && has_digest(copy, entry);
+}
+
+static bool pass_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+{
+    (void)arg, (void)entry, (void)err;
+    return true;
+}
+
+/* Ends the reading, since the first piece says all. */
+static bool judge_head(void *is_database, cx_bytes piece, cx_err *err)
+{
+    *(bool *)is_database = cx_snapshot_is_header(piece);
+    return cx_fail(err, CX_EXISTS, "the beginning is enough");
+}
+
+static bool judge_hole(void *is_database, int64_t size, cx_err *err)
+{
+    (void)size;
+    return judge_head(is_database, (cx_bytes){0}, err);
+}
+
+static bool pass_end(void *arg, cx_err *err)
+{
+    return pass_entry(arg, NULL, err);
+}
+
+bool restore_may_be_saved_database(const restore_backup *backup, const cx_content_entry *entry)
+{
+    bool is_database = true;
+    const cx_content_sink sink = {.begin = pass_entry,
+                                  .data = judge_head,
+                                  .hole = judge_hole,
+                                  .end = pass_end,
+                                  .arg = &is_database};
+    const cx_content_spec spec = {.filter = is_entry, .filter_arg = (void *)entry, .sink = &sink};
+    cx_err ignored;
+
+    (void)!cx_host_view_read(&backup->view, &spec, entry->component, &ignored);
+    return is_database;
 }

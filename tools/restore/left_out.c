@@ -34,13 +34,25 @@ size_t restore_count_lacks(const json_t *list)
     return count;
 }
 
-void restore_add_lack(json_t *list, const char *path, const char *reason, const char *command)
+static void insert_lack(json_t *list, json_t *item, const char *command)
 {
-    json_t *item = make_item(path[0] == '/' ? "path" : "backup", path, reason);
-
     json_object_set_new(item, "command", cx_json_text(command));
     json_array_insert_new(list, restore_count_lacks(list), item);
     json_array_remove(list, LEFT_OUT_MAX);
+}
+
+void restore_add_lack(json_t *list, const char *path, const char *reason, const char *command)
+{
+    insert_lack(list, make_item(path[0] == '/' ? "path" : "backup", path, reason), command);
+}
+
+void restore_add_held_lack(json_t *list, const char *path, const char *reason, const char *command,
+                           json_t *holders)
+{
+    json_t *item = make_item("path", path, reason);
+
+    json_object_set_new(item, "holders", holders);
+    insert_lack(list, item, command);
 }
 
 static void add_option(cx_buffer *command, const char *option, const char *value)

@@ -258,7 +258,7 @@ static bool is_reserved(const struct level *level, const char *name)
     if (fstat(level->job->lock_fd, &ours) == 0 && entry.st_dev == ours.st_dev &&
         entry.st_ino == ours.st_ino)
         return true;
-    return stat(level->place->inside, &ours) < 0 ||
+    return level->place->inside == NULL /* a dry run */ || stat(level->place->inside, &ours) < 0 ||
            ((entry.st_uid == 0 || entry.st_uid == ours.st_uid) &&
             (entry.st_mode & ~ours.st_mode & 077) == 0);
 }
@@ -338,12 +338,65 @@ static bool move_newer_files(struct level *level, cx_err *err)
     return true;
 }
 
+static bool moves_newer_files(const restore_job *job)
+{
+    return job->target == NULL && job->glob == NULL;
+}
+
+static bool visit_level(struct level *level, restore_visit *visit, void *arg, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    if (level->live < 0 || is_other_file_system(level))
+        return true;
+    if (!list_names(level, level->live, &names, err))
+        return false;
+    for (size_t i = 0; i < names.count; i++) {
+        const char *name = names.items[i];
+        struct statx info;
+
+        if (statx(level->live, name, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &info) < 0 ||
+            is_left_alone(level, name, &info))
+            continue;
+        if (S_ISDIR(info.stx_mode)) {
+            CX_AUTO(close_level) struct level below = level_below(level, name);
+
+            if (!visit_level(&below, visit, arg, err))
+                return false;
+        } else {
+            CX_AUTO(cx_free) char *path = path_of(level, name);
+
+            if (!visit(arg, level->place, path, err))
+                return false;
+        }
+    }
+    return true;
+}
+
+bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit, void *arg,
+                         cx_err *err)
+{
+    if (place->merged_into == NULL || !moves_newer_files(job))
+        return true;
+
+    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
+    CX_AUTO(close_level)
+    struct level top = {.job = job,
+                        .place = place,
+                        .path = cx_strdup(place->prefix),
+                        .stage = -1,
+                        .live = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                        .old = -1};
+
+    return visit_level(&top, visit, arg, err);
+}
+
 static bool merge_level(struct level *level, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
 
     if (!list_names(level, level->stage, &names, err) ||
-        (level->job->target == NULL && level->job->glob == NULL && !move_newer_files(level, err)))
+        (moves_newer_files(level->job) && !move_newer_files(level, err)))
         return false;
     for (size_t i = 0; i < names.count; i++) {
         const char *name = names.items[i];

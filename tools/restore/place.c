@@ -71,6 +71,7 @@ void restore_job_close(restore_job *job)
     cx_list_free(&job->components);
     cx_list_free(&job->untouched);
     cx_map_close(&job->spared);
+    restore_held_free(&job->held);
     restore_read_only_free(&job->read_only);
     cx_list_free(&job->databases);
     cx_list_free(&job->paths);
@@ -389,7 +390,7 @@ static bool swap_place(const restore_job *job, restore_place *place, cx_err *err
 /* The data comes last, so that everything that the node needs to read it is already in place. */
 bool restore_swap(restore_job *job, cx_err *err)
 {
-    if (!restore_recheck_present(job, err))
+    if (!restore_recheck_present(job, err) || !restore_spare_held(job, err))
         return false;
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];

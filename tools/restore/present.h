@@ -14,7 +14,7 @@ typedef enum restore_state {
     RESTORE_IN_PLACE,
     RESTORE_IN_EARLIER, /* stage */
     RESTORE_STAGED,
-    RESTORE_LEFT_OUT, /* by a drill */
+    RESTORE_LEFT_OUT, /* by a drill, or because somebody holds it */
 } restore_state;
 
 /* What this host has of an entry. */

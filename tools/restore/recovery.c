@@ -12,6 +12,8 @@
 
 #include "base/io.h"
 #include "fate.h"
+#include "holders.h"
+#include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"
 #include "service/packaged.h"
@@ -31,6 +33,7 @@ struct judge {
     cx_map *known;   /* the backup's entries in those */
     int64_t files, bytes, aside_files, aside_bytes;
     json_t *unfit, *tried, *removed;
+    restore_holders *holders; /* NULL until a database is to be removed */
 };
 
 static void free_judge(struct judge *judge)
@@ -48,6 +51,7 @@ static void free_judge(struct judge *judge)
     cx_json_free(&judge->unfit);
     cx_json_free(&judge->tried);
     cx_json_free(&judge->removed);
+    restore_holders_close(&judge->holders);
 }
 
 /* ---- the plan */
@@ -236,12 +240,27 @@ static bool move_away(struct judge *judge, const char *path, const char *from, b
     return rename(from, kept) == 0 || cx_fail_errno(err, "move %s out of the way", live);
 }
 
+/* Tells whether a path can't be removed, or is a part of a SQLite database that a process has open. */
+static bool must_stay(struct judge *judge, const char *live)
+{
+    CX_AUTO(cx_free) char *database = restore_database_of(live);
+    CX_AUTO(cx_json_free) json_t *found = json_object();
+    struct stat info;
+
+    if (lstat(database, &info) == 0 && S_ISREG(info.st_mode) &&
+        cx_snapshot_is_database(AT_FDCWD, database)) {
+        judge->holders = judge->holders ?: restore_holders_open();
+        restore_holders_find(judge->holders, database, found);
+    }
+    return json_object_size(found) > 0 || restore_is_read_only(live);
+}
+
 /* What is on another disk than the directory for it has come from a package a moment ago. */
 static bool remove_path(struct judge *judge, const char *path, cx_err *err)
 {
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
 
-    return restore_is_read_only(live) || move_away(judge, path, live, true, err);
+    return must_stay(judge, live) || move_away(judge, path, live, true, err);
 }
 
 static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
@@ -410,12 +429,12 @@ static bool remove_new_paths(struct judge *judge, cx_err *err)
 /* The backup may also lack a path because another backup has it by now, or because it is as its package has it again. */
 static bool is_spared(void *arg, const char *path)
 {
-    const struct judge *judge = arg;
+    struct judge *judge = arg;
     struct statx info;
     const restore_facts facts = gather_facts(judge, path, &info);
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
 
-    if (restore_is_read_only(live))
+    if (must_stay(judge, live))
         return true;
     if (judge->spec->is_of_service)
         return facts.is_untouched || !is_below_any(json_object_get(judge->plan, "paths"), path);

@@ -8,6 +8,7 @@
 #include "base/user.h"
 #include "command/host_view.h"
 #include "drill_share.h"
+#include "held.h"
 #include "one_database.h"
 #include "policy/policy.h"
 #include "present.h"
@@ -90,6 +91,7 @@ bool restore_is_data(const char *component);
 bool restore_is_bulk(const char *component); /* it can be of any size, and is no database */
 char *restore_parent(const char *path);      /* its folder; caller owns */
 const char *restore_name(const char *path);  /* its name there */
+char *restore_database_of(const char *path); /* without the ending of a journal; caller owns */
 /* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
  * that is NULL asks for all. */
 bool restore_is_named(const char *glob, const char *path);
@@ -122,6 +124,7 @@ typedef struct restore_job {
     restore_recovery recovery;
     restore_present present;
     restore_read_only read_only;
+    restore_held held;
     restore_resume resume;
     restore_share share;
     restore_one_database database;
@@ -213,6 +216,10 @@ CX_MUST_CHECK bool restore_plan_merge(restore_job *job, const char *folder, cons
 /* Moves the stage's entries into place. Other files stay, except in a restore of a whole service or component: there they
  * join the replaced files, unless the description excludes them or they are mounted. */
 CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);
+typedef bool restore_visit(void *arg, restore_place *place, const char *path, cx_err *err);
+/* If that merge moves newer files away: visits each file that it would move or replace, by its path in the backup. */
+CX_MUST_CHECK bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit,
+                                       void *arg, cx_err *err);
 /* A directory, such as for the two below. */
 restore_place *restore_add_place(restore_job *job, const char *path);
 /* Paths of what restores have replaced. */
@@ -235,14 +242,19 @@ void restore_find_untouched(restore_job *job, json_t *left_out);
 void restore_add_left_out(json_t *left_out, const char *kind, const char *name, const char *reason);
 /* Adds a path that the user expects back, with the "command" that helps. These come first, and make the exit status 1. */
 void restore_add_lack(json_t *left_out, const char *path, const char *reason, const char *command);
+/* The same for a database that somebody holds. Takes the list `holders`. */
+void restore_add_held_lack(json_t *left_out, const char *path, const char *reason,
+                           const char *command, json_t *holders);
 size_t restore_count_lacks(const json_t *left_out);
 /* Returns the command that restores with this option from the job's storage and time; caller owns. */
 char *restore_format_command(const restore_job *job, const char *option, const char *value);
 
 /* ---- result.c */
 
-/* Lists the first files that a job in place is going to replace, once they are compared. New reference. */
-json_t *restore_list_replaced(const restore_job *job);
+/* Lists the first files that a job in place is going to replace, once they are compared. */
+void restore_list_replaced(const restore_job *job, cx_list *paths);
+/* Returns those of them that were not spared in the end, as a new reference. */
+json_t *restore_tell_replaced(const restore_job *job, const cx_list *paths);
 json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
                             bool started, size_t discarded); /* new reference */
 void restore_remark_faults(const cx_run *run, const restore_job *job);
@@ -364,6 +376,11 @@ void restore_list_writers(const json_t *service, cx_list *units);
 
 /* Reads an open file to its end. CORRUPT unless it has the entry's SHA-256. From any thread. */
 CX_MUST_CHECK bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err);
+/* Whether a live SQLite database, with what is in its journals, is as it was saved. In doubt it is not. */
+bool restore_is_same_database(const char *path, const struct stat *info,
+                              const cx_content_entry *entry);
+/* Fetches the beginning of a file, and tells whether it is a SQLite database. In doubt it is. */
+bool restore_may_be_saved_database(const restore_backup *backup, const cx_content_entry *entry);
 /* Compares a file below the folder with its entry in the backup. No link is followed: the folder may belong to a running node. */
 CX_MUST_CHECK bool restore_compare_file(const restore_backup *backup, cx_content_entry *entry,
                                         int folder, cx_err *err);

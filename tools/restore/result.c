@@ -47,12 +47,11 @@ static size_t count_replaced(const restore_job *job)
     return job->replaced > unchanged ? job->replaced - unchanged : 0;
 }
 
-json_t *restore_list_replaced(const restore_job *job)
+void restore_list_replaced(const restore_job *job, cx_list *paths)
 {
     const cx_content_index *index = &job->backup->index;
-    json_t *paths = json_array();
 
-    for (size_t i = 0; i < index->count && json_array_size(paths) < RESTORE_REMARKS_MAX; i++) {
+    for (size_t i = 0; i < index->count && paths->count < RESTORE_REMARKS_MAX; i++) {
         const cx_content_entry *entry = &index->entries[i];
 
         if (entry->kind == CX_TAR_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
@@ -62,9 +61,18 @@ json_t *restore_list_replaced(const restore_job *job)
         CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
 
         if (cx_exists(path))
-            json_array_append_new(paths, cx_json_text(path));
+            cx_list_add(paths, path);
     }
-    return paths;
+}
+
+json_t *restore_tell_replaced(const restore_job *job, const cx_list *paths)
+{
+    json_t *replaced = json_array();
+
+    for (size_t i = 0; i < paths->count; i++)
+        if (!restore_is_spared(job, paths->items[i] + 1))
+            json_array_append_new(replaced, cx_json_text(paths->items[i]));
+    return replaced;
 }
 
 json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
@@ -176,6 +184,22 @@ static void remark_older_parts(const cx_run *run, const cx_host_view *view)
     }
 }
 
+static void remark_restarts(const cx_run *run, const restore_held *held)
+{
+    CX_AUTO(cx_json_free) json_t *restarts = restore_list_restarts(held);
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (restarts, at, item) {
+        const char *command = cx_json_text_or_empty(item, "restart");
+
+        cx_remark(run, "%s keeps the old %s until you %s%s%s", cx_json_text_or_empty(item, "name"),
+                  cx_json_text_or_empty(item, "path"),
+                  json_object_get(item, "mount") != NULL ? "mount it again" : "restart it",
+                  command[0] != '\0' ? ": " : "", command);
+    }
+}
+
 void restore_remark_result(const cx_run *run, const restore_job *job, const json_t *left_out)
 {
     CX_AUTO(cx_json_free)
@@ -196,6 +220,7 @@ void restore_remark_result(const cx_run *run, const restore_job *job, const json
     for (size_t i = 0; i < job->place_count; i++)
         if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
             cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
+    remark_restarts(run, &job->held);
     json_array_foreach (left_out, at, item) {
         const char *command = cx_json_text_or_empty(item, "command");
 

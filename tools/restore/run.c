@@ -344,6 +344,27 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
            (!option->discard_old || restore_discard_old(run, job, discarded, err));
 }
 
+/* Does what a dry run can: it stops nothing, so it leaves out the holders that the restore would stop. */
+static bool try_job(const cx_run *run, const struct run_options *option, restore_job *job,
+                    cx_err *err)
+{
+    const cx_scratch unopened = {0};
+    const bool is_service = job->service != NULL && option->target == NULL;
+    const bool stops = !option->services.no_services && (is_service || needs_stop(option, job));
+
+    if (!restore_check_room(run, job, has_dumps(option, job) ? &unopened : NULL, err))
+        return false;
+    if (stops && option->services.stop_command != NULL) {
+        cx_remark(run, "only the restore itself finds out who holds files after --stop-command");
+        return true;
+    }
+    if (stops && is_service)
+        restore_list_writers(job->service, &job->held.stopped);
+    else if (stops)
+        cx_list_add(&job->held.stopped, "cx-node.service");
+    return restore_spare_held(job, err);
+}
+
 /* Turns --database into a restore of the service's streams. `option` borrows *service and `streams`. */
 static bool choose_database(struct run_options *option, restore_job *job, char **service,
                             cx_list *streams, cx_err *err)
@@ -376,7 +397,6 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
 {
     struct run_options chosen = *(const struct run_options *)parsed;
     const struct run_options *option = &chosen;
-    const cx_scratch unopened = {0};
     CX_AUTO(cx_free) char *database_service = NULL;
     CX_AUTO(cx_list_free) cx_list streams = {0};
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -390,31 +410,32 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *left_out = json_array();
     CX_AUTO(cx_json_free) json_t *loaded = json_array();
-    CX_AUTO(cx_json_free) json_t *replaced = NULL;
+    CX_AUTO(cx_list_free) cx_list replaced = {0};
     bool is_compared, started = false;
     size_t discarded = 0;
 
     if (!restore_config(run, &config, err))
         return false;
     job.config = config;
+    job.held.left_out = left_out;
     if (!choose_database(&chosen, &job, &database_service, &streams, err) ||
         !plan_job(run, option, &job, &service, left_out, err))
         return false;
     restore_list_left_out(&job, option->components.count == 0, left_out);
     is_compared = compare_places(run, &job, err);
     if (is_compared && job.glob != NULL && restore_is_in_place(&job))
-        replaced = restore_list_replaced(&job);
+        restore_list_replaced(&job, &replaced);
     if (!is_compared ||
-        !(run->dry_run
-              ? restore_check_room(run, &job, has_dumps(option, &job) ? &unopened : NULL, err)
-              : restore_job_data(run, option, &job, loaded, &started, &discarded, err))) {
+        !(run->dry_run ? try_job(run, option, &job, err)
+                       : restore_job_data(run, option, &job, loaded, &started, &discarded, err))) {
         restore_explain(&job, err);
         return false;
     }
     restore_remark_result(run, &job, left_out);
     document = restore_make_result(run, &job, left_out, started, discarded);
-    if (replaced != NULL)
-        json_object_set(document, "replaced", replaced);
+    json_object_set_new(document, "restart", restore_list_restarts(&job.held));
+    if (job.glob != NULL && restore_is_in_place(&job))
+        json_object_set_new(document, "replaced", restore_tell_replaced(&job, &replaced));
     restore_tell_lost(run, &backup, document);
     if (job.recovery.is_active)
         json_object_set(document, "recovery", job.recovery.fates);
@@ -451,7 +472,9 @@ const cx_command restore_run = {
         "alone the node's agents and messages. --at TIME chooses an earlier backup.\n\n"
         "A directory comes back from all backups of the host together. The exit status is 1 if a "
         "part of it does not: a database that is saved as a dump or that runs, or a missing or "
-        "changed file of a package. `left_out` names each, with its command.\n\n"
+        "changed file of a package. `left_out` names each, with its command. A SQLite database "
+        "that a process has open is "
+        "never replaced; for any other held file, `restart` names what must be restarted.\n\n"
         "With --target or --path, files are merged into what is there: each file appears whole, "
         "and those that it replaces are kept in the directory that `previous` names. A file that "
         "has the right SHA-256 already is not fetched. If the rest does not fit, nothing is "

@@ -221,8 +221,7 @@ static void note_lost(void *arg, const char *component, const char *path, const 
     cx_list_add(&restoring->lost, path);
 }
 
-/* The path without the ending of a journal; caller owns. */
-static char *database_of(const char *path)
+char *restore_database_of(const char *path)
 {
     const char *dash = strrchr(path, '-');
     CX_AUTO(cx_free) char *database = cx_strndup(path, dash != NULL ? (size_t)(dash - path) : 0);
@@ -233,7 +232,7 @@ static char *database_of(const char *path)
 /* A database and its journals fit only each other. If one of them is lost, all of the present ones stay. */
 static bool keep_database(struct restoring *restoring, const char *lost, cx_err *err)
 {
-    CX_AUTO(cx_free) char *database = database_of(lost);
+    CX_AUTO(cx_free) char *database = restore_database_of(lost);
     CX_AUTO(cx_free) char *live = NULL;
     const char *below, *ending = "";
     size_t at;

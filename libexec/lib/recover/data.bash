@@ -101,11 +101,25 @@ report_lost_files() {
         command: "take it from an older backup or another storage location: sudo caxton restore --path \(.path | @sh) --target DIR"}' "$2" >>"$scratch/missing"
 }
 
+# report_left_files WHAT: names what the last restore had to leave, for a read-only mount or an open database. A database of the rest
+# that only the new machine's own units hold is nothing of the team's.
+report_left_files() {
+    local of_team=null name
+    if [[ $1 == "service $rest" ]]; then of_team=$(old_value '.enabled[], .running[]' | only_restored | jq -Rcn '[inputs]'); fi
+    jq -c --arg what "$1" --argjson units "$of_team" '.left_out[]? | select(.command) | {$what, reason: "\(.name): \(.reason)", command}
+        + if $units and .holders and all(.holders[]; .unit and (.user | not) and (.unit | IN($units[]) | not)) then {own: .name} else {} end' \
+        "$scratch/restore.json" >"$scratch/left-files"
+    jq -c 'select(.own | not)' "$scratch/left-files" >>"$scratch/missing"
+    while IFS= read -r name; do
+        add_note "$name was not restored: a program of this machine has that database open."
+    done < <(jq -r '.own // empty' "$scratch/left-files")
+}
+
 # report_losses WHAT: names what the last restore could not bring back as it was.
 report_losses() {
     local loss
     report_lost_files "$1" "$scratch/restore.json"
-    jq -c --arg what "$1" '.left_out[]? | select(.command) | {$what, reason: "\(.name): \(.reason)", command}' "$scratch/restore.json" >>"$scratch/missing"
+    report_left_files "$1"
     while IFS= read -r loss; do
         add_missing "$1" "$loss" "compare the files with what the host needs: backup $backup_id has no more"
     done < <(jq -r '(select(.missing_count > 0) | "\(.missing_count) files could not be read when the backup was made"),
