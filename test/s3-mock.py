@@ -3,6 +3,7 @@
 
 FOLDER/faults has one JSON object a line: {"method", "match" (in path and query; $ is their end), "status", "body", "headers", "times"}.
 With "header", a fault meets only requests that have it. FOLDER/quota, if it exists, has the bytes that a bucket may hold.
+While FOLDER/stall exists, requests whose path matches its regular expression get no answer; FOLDER/stalled names them.
 FOLDER/token, if it exists, has the only session token that is accepted. Requests are logged in FOLDER/requests, with the
 bytes of both bodies. A PUT of an object needs a right Content-MD5, as in a bucket of Amazon's with Object Lock.
 
@@ -12,6 +13,7 @@ word MOVE, objects can be renamed with all their versions, as at Wasabi.
 import base64
 import hashlib
 import json
+import re
 import sys
 import threading
 import time
@@ -51,6 +53,13 @@ def find_fault(method: str, target: str, headers: Message) -> Answer | None:
                 return None
             return fault["status"], fault.get("body", "").encode(), fault.get("headers", {})
     return None
+
+
+def is_stalled(target: str) -> bool:
+    try:
+        return re.search((folder / "stall").read_text().strip(), unquote(target)) is not None
+    except FileNotFoundError:
+        return False
 
 
 def format_time(seconds: float) -> str:
@@ -160,6 +169,11 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+        if is_stalled(self.path):
+            with open(folder / "stalled", "a") as log:
+                print(self.command, unquote(self.path), file=log)
+        while is_stalled(self.path):
+            time.sleep(0.05)
         store = self.store_versions if (folder / "versions").exists() else self.store
         with lock:
             status, data, headers = find_fault(self.command, unquote(self.path), self.headers) or store(body)

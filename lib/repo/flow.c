@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { PROCESSORS_MAX = 16 };
@@ -10,11 +11,12 @@ enum { PROCESSORS_MAX = 16 };
 struct cx_flow {
     cx_flow_spec spec;
     pthread_mutex_t mutex;
-    pthread_cond_t has_job, has_room;
+    pthread_cond_t has_job, has_room, is_idle;
     pthread_t *threads;
     size_t thread_count; /* started and not joined */
     void **jobs;         /* a ring */
     size_t first, count;
+    size_t busy; /* threads that have a job */
     bool closing;
     bool failed;
     cx_err error;
@@ -45,6 +47,7 @@ static void *take_job(cx_flow *flow)
         return NULL;
     job = flow->jobs[flow->first++ % flow->spec.jobs_max];
     flow->count--;
+    flow->busy++;
     pthread_cond_signal(&flow->has_room);
     return job;
 }
@@ -60,6 +63,15 @@ static void fail_with(cx_flow *flow, const cx_err *err)
     drop_waiting(flow);
 }
 
+static void end_job(cx_flow *flow)
+{
+    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &flow->mutex;
+
+    pthread_mutex_lock(locked);
+    if (--flow->busy == 0 && flow->count == 0)
+        pthread_cond_broadcast(&flow->is_idle);
+}
+
 static void *run_worker(void *arg)
 {
     cx_flow *flow = arg;
@@ -71,6 +83,7 @@ static void *run_worker(void *arg)
 
         if (!flow->spec.work(job, worker, &err))
             fail_with(flow, &err);
+        end_job(flow);
     }
     if (flow->spec.worker_close != NULL)
         flow->spec.worker_close(worker);
@@ -106,6 +119,7 @@ bool cx_flow_open(const cx_flow_spec *spec, cx_flow **flow, cx_err *err)
     pthread_mutex_init(&new_flow->mutex, NULL);
     pthread_cond_init(&new_flow->has_job, NULL);
     pthread_cond_init(&new_flow->has_room, NULL);
+    pthread_cond_init(&new_flow->is_idle, NULL);
     /* Only the thread that reads takes signals. When it stops, the others end too. */
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &before);
@@ -138,6 +152,20 @@ bool cx_flow_put(cx_flow *flow, void *job, cx_err *err)
     return true;
 }
 
+bool cx_flow_await_idle(cx_flow *flow, int64_t timeout_ms)
+{
+    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &flow->mutex;
+    struct timespec until;
+
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    timeout_ms += until.tv_nsec / 1000000;
+    until = (struct timespec){until.tv_sec + timeout_ms / 1000, timeout_ms % 1000 * 1000000};
+    pthread_mutex_lock(locked);
+    if (flow->count + flow->busy > 0)
+        pthread_cond_clockwait(&flow->is_idle, locked, CLOCK_MONOTONIC, &until);
+    return flow->count + flow->busy == 0;
+}
+
 bool cx_flow_finish(cx_flow *flow, cx_err *err)
 {
     join_threads(flow);
@@ -160,6 +188,7 @@ void cx_flow_close(cx_flow **owner)
     pthread_mutex_destroy(&flow->mutex);
     pthread_cond_destroy(&flow->has_job);
     pthread_cond_destroy(&flow->has_room);
+    pthread_cond_destroy(&flow->is_idle);
     cx_free(&flow->threads);
     cx_free(&flow->jobs);
     cx_free(&flow);

@@ -24,6 +24,8 @@ size_t cx_flow_processors(void);
 CX_MUST_CHECK bool cx_flow_open(const cx_flow_spec *spec, cx_flow **flow, cx_err *err);
 /* Waits while the queue is full. The job is the flow's in any case. From any thread. */
 CX_MUST_CHECK bool cx_flow_put(cx_flow *flow, void *job, cx_err *err);
+/* Waits up to timeout_ms until no job waits or is worked on, and says whether that is so. */
+bool cx_flow_await_idle(cx_flow *flow, int64_t timeout_ms);
 /* Waits until all that was put is done and ends the threads. */
 CX_MUST_CHECK bool cx_flow_finish(cx_flow *flow, cx_err *err);
 /* Drops what waits, ends the threads. */

@@ -49,11 +49,16 @@ bool cx_running_check(cx_running *running, cx_err *err)
     return cx_hint(err, "it gave no sign of life for an hour; run it again");
 }
 
+bool cx_running_is_due(const cx_running *running, int64_t now_ms)
+{
+    return now_ms - running->renewed_ms >= RENEW_MS;
+}
+
 bool cx_running_renew(cx_running *running, int64_t now_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *key = NULL;
 
-    if (now_ms - running->renewed_ms < RENEW_MS)
+    if (!cx_running_is_due(running, now_ms))
         return true;
     running->renewed_ms = now_ms;
     key = cx_repo_key(running->repo, "v2/running/%s.%d", running->id, ++running->renewals);

@@ -10,6 +10,7 @@ typedef struct cx_running cx_running;
 CX_MUST_CHECK bool cx_running_begin(cx_repo *repo, const char *id, const char *owner,
                                     const char *reason, const cx_list *seen, cx_running **running,
                                     cx_err *err);
+bool cx_running_is_due(const cx_running *running, int64_t now_ms);
 /* Says that it is still at work, when that is due by now_ms of the monotonic clock. */
 CX_MUST_CHECK bool cx_running_renew(cx_running *running, int64_t now_ms, cx_err *err);
 /* BUSY when prune has taken the run for dead. */

@@ -98,6 +98,7 @@ static void open_targets(struct create *create)
                            .replaced = spec->replaced,
                            .reason = spec->reason,
                            .is_full = create->is_full,
+                           .runs_ahead = cx_create_runs_ahead(spec),
                            .merges = create->is_full || (spec->is_frequent && !spec->is_interim),
                            .allow_missing = spec->allow_missing,
                            .dry_run = spec->dry_run});
@@ -151,6 +152,7 @@ static bool check_not_empty(const struct create *create, cx_err *err)
 static bool open_packer(struct create *create, cx_err *err)
 {
     const cx_create_spec *spec = create->spec;
+    CX_AUTO(cx_free) char *all_caches = NULL;
     uint8_t seed[CX_CUT_SEED_SIZE];
 
     if (create->packer != NULL)
@@ -159,8 +161,10 @@ static bool open_packer(struct create *create, cx_err *err)
     create->cutter = cx_cutter_from(seed);
     create->progress =
         cx_progress_start(spec->progress, "backing up", create->total_bytes, cx_now_ms());
-    return cx_packer_open(&create->targets, spec->recipients, &create->naming, &create->packer,
-                          err);
+    all_caches = cx_path_join(create->cache_dir, "..");
+    create->spool = cx_spool_open(create->scratch, all_caches, spec->warning_percent);
+    return cx_packer_open(&create->targets, spec->recipients, &create->naming, create->spool,
+                          &create->packer, err);
 }
 
 static bool write_part(struct create *create, size_t number, cx_err *err)
@@ -172,6 +176,8 @@ static bool write_part(struct create *create, size_t number, cx_err *err)
         return false;
     create->progress.total = create->total_bytes;
     cx_packer_set_component(create->packer, number);
+    if (create->spec->pauses || part->component->stream_count > 0)
+        cx_packer_run_ahead(create->packer);
     if (!cx_create_write_part(create, part, &created->components[number], err))
         return cx_wrap(err, "component %s", part->component->name);
     created->files += created->components[number].files;
@@ -185,6 +191,10 @@ static bool read_parts(struct create *create, cx_err *err)
         if (create->parts[i].component->stream_count > 0 &&
             (!cx_create_walk_part(create, &create->parts[i], err) || !write_part(create, i, err)))
             return false;
+    /* Snapshots of databases may need the room that the dumps take. */
+    if (create->packer != NULL && !create->spec->pauses &&
+        !cx_packer_catch_up(create->packer, create->spec->progress, err))
+        return false;
     if (!walk_parts(create, err) || !cx_targets_alive(&create->targets, err) ||
         !check_not_empty(create, err))
         return false;
@@ -206,7 +216,9 @@ static bool store_parts(struct create *create, cx_err *err)
         read_parts(create, err);
     if (spec->end_reading != NULL)
         spec->end_reading(spec->arg, &create->reading);
-    if (!is_read || !open_packer(create, err) || !cx_packer_finish(create->packer, err))
+    if (!is_read || !open_packer(create, err) ||
+        !cx_packer_catch_up(create->packer, spec->progress, err) ||
+        !cx_packer_finish(create->packer, err))
         return false;
     create->created->component_count = create->part_count;
     cx_progress_end(&create->progress, cx_now_ms());
@@ -323,6 +335,7 @@ static void close_create(struct create *create)
     cx_err ignored;
 
     cx_packer_close(&create->packer);
+    cx_spool_close(&create->spool);
     cx_targets_close(&create->targets);
     for (size_t i = 0; i < create->part_count; i++) {
         cx_walk_free(&create->parts[i].walk);
@@ -366,6 +379,14 @@ bool cx_create_backup(const cx_create_spec *spec, cx_created *created, cx_err *e
     explain_folders(&create, &created->cache_error);
     report_targets(&create);
     return true;
+}
+
+bool cx_create_runs_ahead(const cx_create_spec *spec)
+{
+    for (size_t i = 0; i < spec->component_count; i++)
+        if (spec->components[i].stream_count > 0)
+            return true;
+    return spec->pauses;
 }
 
 void cx_created_free(cx_created *created)

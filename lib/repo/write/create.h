@@ -2,6 +2,9 @@
  * reads the files, and stores the pieces that a destination lacks. Then the manifest is signed. Streams are stored before anything
  * is walked, so each file that a dump names is found.
  *
+ * A stream's command may hold locks, and a paused service is away. So while they last, the reading runs ahead of the destinations
+ * (repo/write/spool.h).
+ *
  * `full` reads every file (but see reads_share), and reads back a thirtieth of what is stored. `incremental` does not read a file whose identity
  * (size, times, inode, owner, mode) is the same as at the last backup. In both, the pieces of packs that are missing or known
  * to be damaged are stored again, and each backup can be restored without any other.
@@ -70,6 +73,9 @@ typedef struct cx_create_spec {
     bool (*begin_reading)(void *arg, cx_create_reading *reading, cx_err *err);
     void (*end_reading)(void *arg, cx_create_reading *reading);
     void *arg;
+    bool pauses; /* a service is away between these two */
+    double
+        warning_percent; /* of the cache's disk: what waits there for its upload stays below that; 0: nothing waits there */
     /* Gets the path on disk of each symbolic link that is saved; may be NULL. */
     void (*see_link)(void *arg, const char *path);
     void *see_link_arg;
@@ -129,4 +135,6 @@ typedef struct cx_created {
 /* False when no destination has the backup; else `targets` says which destinations have it. BUSY
  * when another backup of this name is running. */
 CX_MUST_CHECK bool cx_create_backup(const cx_create_spec *spec, cx_created *created, cx_err *err);
+/* Says whether the backup has a stream or a pause. Only then is warning_percent used. */
+bool cx_create_runs_ahead(const cx_create_spec *spec);
 void cx_created_free(cx_created *created);

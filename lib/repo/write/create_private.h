@@ -26,7 +26,8 @@ struct create {
     cx_created *created;
     cx_naming naming; /* of what is sealed for these recipients */
     cx_targets targets;
-    cx_packer *packer; /* NULL until something is written */
+    cx_packer *packer; /* NULL until something is written, */
+    cx_spool *spool;   /* and so is this */
     cx_create_reading reading;
     cx_cutter cutter;
     cx_cache *cache;        /* of the last backup; NULL: none */

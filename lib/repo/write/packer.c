@@ -2,6 +2,9 @@
 
 #include <string.h>
 
+#include "base/interrupt.h"
+#include "base/progress.h"
+#include "base/time.h"
 #include "repo/flow.h"
 #include "seal/sha256.h"
 
@@ -9,7 +12,8 @@ enum {
     /* A damaged pack costs all its files, and a restore of one file reads its whole pack. */
     PACK_BYTES = 1024 * 1024,
     OPEN_MAX = 8,
-    STORE_WAITING_MAX = 8,
+    AHEAD_MAX = 65536, /* packs; the ids of their pieces stay in memory */
+    LOOK_MS = 200,
 };
 
 struct job {
@@ -19,6 +23,8 @@ struct job {
     cx_pack pack;
     cx_buffer ids, stored;
     cx_indexed_pack indexed;
+    cx_spool *spool;  /* while it waits there, */
+    cx_spooled place; /* at this place */
     struct job *next; /* that is done */
 };
 
@@ -31,6 +37,11 @@ struct cx_packer {
     struct job *open[OPEN_MAX];
     cx_flow *sealing, *storing;
     struct job *_Atomic done;
+    cx_spool *spool;
+    bool runs_ahead;
+    size_t uncollected; /* packs that were sent since collect_done */
+    atomic_bool has_waited, has_used_disk;
+    _Atomic int64_t sealed_bytes, uploaded_bytes;
 };
 
 static void free_job(void *arg)
@@ -39,6 +50,8 @@ static void free_job(void *arg)
 
     if (job == NULL)
         return;
+    if (job->spool != NULL)
+        cx_spool_remove(job->spool, job->place);
     cx_pack_free(&job->pack);
     cx_buffer_free(&job->ids);
     cx_buffer_free(&job->stored);
@@ -102,6 +115,17 @@ static bool check_pack(const struct sealing *sealing, struct job *job, cx_err *e
     return is_right || cx_packer_fail_memory(err);
 }
 
+static bool queue_pack(cx_packer *packer, struct job *job, cx_err *err)
+{
+    packer->sealed_bytes += job->indexed.stored_bytes;
+    if (!cx_spool_add(packer->spool, &job->stored, &job->place))
+        packer->has_waited = true;
+    job->spool = packer->spool;
+    if (job->place.size > 0)
+        packer->has_used_disk = true;
+    return cx_flow_put(packer->storing, job, err);
+}
+
 static bool seal_pack(void *arg, void *worker, cx_err *err)
 {
     struct job *job = arg;
@@ -124,7 +148,26 @@ static bool seal_pack(void *arg, void *worker, cx_err *err)
     }
     cx_pack_free(&job->pack);
     job->indexed.stored_bytes = (uint32_t)job->stored.size;
-    return cx_flow_put(sealing->packer->storing, job, err);
+    return queue_pack(sealing->packer, job, err);
+}
+
+/* Takes the pack out of the spool. One that was on the disk must still fit its name. */
+static bool take_pack(struct job *job, cx_err *err)
+{
+    uint8_t name[CX_PACK_NAME_SIZE];
+
+    if (job->place.size > 0) {
+        if (!cx_spool_read(job->spool, job->place, &job->stored, err))
+            return false;
+        cx_sha256_bulk(cx_buffer_bytes(&job->stored), name);
+        if (memcmp(name, job->indexed.name, sizeof name) != 0) {
+            cx_fail(err, CX_CORRUPT, "data has changed on the disk while it waited for its upload");
+            return cx_hint(err, "earlier backups are not affected. Run the backup again, and test "
+                                "this host's disk and memory");
+        }
+    }
+    cx_spool_remove(CX_TAKE(job->spool), job->place);
+    return true;
 }
 
 static bool put_copies(const cx_repo *repo, const struct job *job, cx_err *err)
@@ -146,6 +189,10 @@ static bool store_pack(void *arg, void *worker, cx_err *err)
     struct job *job = arg;
     cx_packer *packer = worker;
 
+    if (!take_pack(job, err)) {
+        free_job(job);
+        return false;
+    }
     for (size_t i = 0; i < packer->targets->count; i++) {
         if ((job->wanted >> i & 1) == 0 || packer->targets->items[i].failed)
             continue;
@@ -158,6 +205,7 @@ static bool store_pack(void *arg, void *worker, cx_err *err)
             return false;
         }
     }
+    packer->uploaded_bytes += job->indexed.stored_bytes;
     cx_buffer_free(&job->stored);
     job->next = packer->done;
     while (!atomic_compare_exchange_weak(&packer->done, &job->next, job))
@@ -167,8 +215,10 @@ static bool store_pack(void *arg, void *worker, cx_err *err)
 
 /* ---- the caller's thread */
 
+/* Gives the stored packs to their destinations, which may store an index or list their objects for that. */
 static void collect_done(cx_packer *packer)
 {
+    packer->uncollected = 0;
     for (struct job *job = atomic_exchange(&packer->done, NULL), *next; job != NULL; job = next) {
         for (size_t i = 0; i < packer->targets->count; i++)
             if ((job->stored_at >> i & 1) != 0)
@@ -179,7 +229,7 @@ static void collect_done(cx_packer *packer)
 }
 
 bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
-                    const cx_naming *naming, cx_packer **packer, cx_err *err)
+                    const cx_naming *naming, cx_spool *spool, cx_packer **packer, cx_err *err)
 {
     cx_packer *opened = *packer = cx_alloc(1, sizeof *opened);
     size_t threads = 1;
@@ -190,9 +240,10 @@ bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
     opened->targets = targets;
     opened->recipients = recipients;
     opened->naming = naming;
+    opened->spool = spool;
     opened->namer = cx_namer_open(naming);
     return cx_flow_open(&(cx_flow_spec){.threads = threads,
-                                        .jobs_max = STORE_WAITING_MAX,
+                                        .jobs_max = AHEAD_MAX,
                                         .work = store_pack,
                                         .drop = free_job,
                                         .arg = opened},
@@ -233,7 +284,10 @@ static bool send_pack(cx_packer *packer, struct job **job, cx_err *err)
         free_job(CX_TAKE(*job));
         return true;
     }
-    collect_done(packer);
+    /* A reader that runs ahead leaves this for later, unless it has to wait for the destinations anyway. */
+    if (!packer->runs_ahead || atomic_exchange(&packer->has_waited, false) ||
+        ++packer->uncollected == AHEAD_MAX)
+        collect_done(packer);
     return cx_flow_put(packer->sealing, CX_TAKE(*job), err) &&
            cx_targets_alive(packer->targets, err);
 }
@@ -357,6 +411,33 @@ bool cx_packer_reuse(cx_packer *packer, cx_bytes ids, int64_t size)
             use_stored(packer, &pieces[i], (size_t)size / count) != 0)
             return false;
     return (count == 0) == (size == 0);
+}
+
+void cx_packer_run_ahead(cx_packer *packer)
+{
+    packer->runs_ahead = true;
+    cx_spool_allow_disk(packer->spool, true);
+}
+
+bool cx_packer_catch_up(cx_packer *packer, const char *progress_kind, cx_err *err)
+{
+    const int64_t before_bytes = packer->uploaded_bytes;
+    cx_progress progress = cx_progress_start(progress_kind, "uploading", 0, cx_now_ms());
+
+    packer->runs_ahead = false;
+    while (packer->has_used_disk && !cx_interrupted() &&
+           !(cx_flow_await_idle(packer->sealing, LOOK_MS) &&
+             cx_flow_await_idle(packer->storing, LOOK_MS))) {
+        collect_done(packer);
+        cx_targets_renew(packer->targets);
+        progress.total = packer->sealed_bytes - before_bytes;
+        cx_progress_set(&progress, packer->uploaded_bytes - before_bytes, cx_now_ms());
+    }
+    cx_spool_allow_disk(packer->spool, false);
+    if (atomic_exchange(&packer->has_used_disk, false))
+        cx_progress_erase(&progress);
+    return cx_interrupted() ? cx_fail(err, CX_INTERRUPTED, "interrupted")
+                            : cx_targets_alive(packer->targets, err);
 }
 
 bool cx_packer_finish(cx_packer *packer, cx_err *err)

@@ -1,6 +1,7 @@
 #include "repo/write/target.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -29,6 +30,7 @@ static void name_cache_files(cx_target *target, const char *cache_dir)
 
     target->state_path = cx_format("%s/state-%s.json", cache_dir, hex);
     target->old_state_path = cx_format("%s/stored-%s.ndjson", cache_dir, hex);
+    target->unfinished_path = cx_format("%s/unfinished-%s", cache_dir, hex);
     target->catalog->cache = cx_format("%s/index-%s-", cache_dir, hex);
 }
 
@@ -173,6 +175,10 @@ static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
         !learn_backups(target, view, &targets->key, err) ||
         !cx_target_check(targets, target, view, err))
         return false;
+    /* A reading that runs ahead may be over before LIST_AFTER_BYTES are stored, and would not find what the last try has left. */
+    if (spec->runs_ahead && !spec->dry_run && !target->has_listed &&
+        cx_exists(target->unfinished_path) && !cx_target_widen(targets, target, err))
+        return false;
     if (!spec->dry_run && !view->is_recalled)
         cx_repo_mend_manifests(target->repo, &view->backups, &targets->key);
     target->began_listed = target->has_listed;
@@ -215,18 +221,52 @@ bool cx_targets_alive(cx_targets *targets, cx_err *err)
     return false;
 }
 
-void cx_targets_renew(cx_targets *targets)
+/* ---- signs of life */
+
+static bool is_renewal_due(const cx_target *target, int64_t now_ms)
 {
+    return target->running != NULL && !target->failed && cx_running_is_due(target->running, now_ms);
+}
+
+static void end_renewal(void *job)
+{
+    cx_targets *targets = job;
+
+    targets->is_renewing = false;
+}
+
+static bool renew_runs(void *job, void *worker, cx_err *err)
+{
+    cx_targets *targets = job;
     const int64_t now_ms = cx_now_ms();
 
-    for (size_t i = 0; i < targets->count; i++) {
-        cx_target *target = &targets->items[i];
-        cx_err err;
+    (void)worker;
+    for (size_t i = 0; i < targets->count; i++)
+        if (is_renewal_due(&targets->items[i], now_ms) &&
+            !cx_running_renew(targets->items[i].running, now_ms, err))
+            cx_targets_fail(targets, i, err);
+    end_renewal(targets);
+    return true;
+}
 
-        if (target->running != NULL && !target->failed &&
-            !cx_running_renew(target->running, now_ms, &err))
-            cx_targets_fail(targets, i, &err);
-    }
+void cx_targets_renew(cx_targets *targets)
+{
+    static const cx_flow_spec spec = {
+        .threads = 1, .jobs_max = 1, .work = renew_runs, .drop = end_renewal};
+    const int64_t now_ms = cx_now_ms();
+    bool is_due = false;
+    cx_err ignored; /* without a thread, the caller waits */
+
+    if (targets->is_renewing)
+        return;
+    for (size_t i = 0; i < targets->count; i++)
+        is_due |= is_renewal_due(&targets->items[i], now_ms);
+    if (!is_due)
+        return;
+    targets->is_renewing = true;
+    if ((targets->renewing == NULL && !cx_flow_open(&spec, &targets->renewing, &ignored)) ||
+        !cx_flow_put(targets->renewing, targets, &ignored))
+        renew_runs(targets, NULL, &ignored);
 }
 
 /* ---- pieces and packs */
@@ -295,6 +335,17 @@ static bool store_index(cx_target *target, const cx_targets_spec *spec, bool flu
     return true;
 }
 
+/* Stores an index before the backup's end, and notes that for the next run, in case this one is cut off. */
+static bool store_early_index(cx_target *target, const cx_targets_spec *spec, bool flushes,
+                              cx_err *err)
+{
+    cx_err ignored; /* the next run then stores these pieces again */
+
+    if (spec->runs_ahead && target->lines.size > 0)
+        (void)!cx_create(target->unfinished_path, 0600, cx_bytes_of(""), &ignored);
+    return store_index(target, spec, flushes, err);
+}
+
 void cx_targets_add_pack(cx_targets *targets, size_t at, uint32_t number,
                          const cx_indexed_pack *pack)
 {
@@ -313,7 +364,8 @@ void cx_targets_add_pack(cx_targets *targets, size_t at, uint32_t number,
     /* A server has what it was given; only a directory waits for the flush. */
     if ((target->unindexed_bytes >= INDEX_AFTER_BYTES || target->lines.size >= INDEX_LINES_MAX) &&
         !target->failed &&
-        !store_index(target, &targets->spec, cx_dest_folder(target->repo->dest) != NULL, &err))
+        !store_early_index(target, &targets->spec, cx_dest_folder(target->repo->dest) != NULL,
+                           &err))
         cx_targets_fail(targets, at, &err);
     if (!target->has_listed && !target->failed && target->stored_bytes >= LIST_AFTER_BYTES &&
         !cx_target_widen(targets, target, &err))
@@ -398,6 +450,8 @@ static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_tar
     target->state.last = cx_strdup(manifest->id);
     find_sparse(target, manifest->component_count);
     cx_target_write_state(target);
+    if (spec->runs_ahead)
+        (void)unlink(target->unfinished_path);
     if (target->has_listed || spec->merges)
         cx_catalog_trim_cache(target->catalog);
     return true;
@@ -407,7 +461,9 @@ void cx_targets_finish(cx_targets *targets, size_t at, cx_manifest *manifest)
 {
     cx_err err;
 
-    if (!finish_target(&targets->items[at], manifest, &targets->spec, &err))
+    cx_flow_close(&targets->renewing);
+    if (!targets->items[at].failed &&
+        !finish_target(&targets->items[at], manifest, &targets->spec, &err))
         cx_targets_fail(targets, at, &err);
 }
 
@@ -415,13 +471,15 @@ void cx_targets_close(cx_targets *targets)
 {
     if (targets->items == NULL)
         return;
+    cx_flow_close(&targets->renewing);
     for (size_t i = 0; i < targets->count; i++) {
         cx_target *target = &targets->items[i];
         cx_err ignored;
 
         /* With a limit of bandwidth, an interrupted put has stored its object all the same. */
         if (target->running != NULL && !target->finished && !target->failed &&
-            !store_index(target, &targets->spec, true, &ignored) && ignored.code == CX_INTERRUPTED)
+            !store_early_index(target, &targets->spec, true, &ignored) &&
+            ignored.code == CX_INTERRUPTED)
             (void)!cx_dest_flush(target->repo->dest, &ignored);
         /* No time is spent on a destination that is out of reach. */
         cx_running_end(&target->running,
@@ -435,6 +493,7 @@ void cx_targets_close(cx_targets *targets)
         cx_buffer_free(&target->unindexed);
         cx_free(&target->state_path);
         cx_free(&target->old_state_path);
+        cx_free(&target->unfinished_path);
     }
     pthread_mutex_destroy(&targets->mutex);
     cx_free(&targets->items);

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "repo/flow.h"
 #include "repo/needs.h"
 #include "repo/running.h"
 #include "repo/view.h"
@@ -30,6 +31,8 @@ typedef struct cx_target {
     int64_t previous_arrived_ms;
     cx_target_state state;
     char *state_path, *old_state_path;
+    char *
+        unfinished_path; /* of an empty file: a run has stored an index, and no backup has followed */
     cx_buffer lines, unindexed; /* of the next index, and the numbers of its packs */
     int64_t unindexed_bytes;
     size_t new_packs, damaged_objects;
@@ -52,6 +55,7 @@ typedef struct cx_targets_spec {
     const char *const *replaced; /* folders that a restore replaces: no repository may be in them */
     const char *reason;
     bool is_full;
+    bool runs_ahead;    /* the reading does not stop for a listing */
     bool merges;        /* small indexes */
     bool allow_missing; /* also where all backups that were there are gone */
     bool dry_run;
@@ -63,6 +67,8 @@ typedef struct cx_targets {
     cx_target *items;
     size_t count;
     pthread_mutex_t mutex; /* of the errors */
+    cx_flow *renewing;     /* NULL: no renewal was due yet */
+    atomic_bool is_renewing;
 } cx_targets;
 
 /* Begins the run at each destination (unless dry_run), learns what is there, and looks for damage. */
@@ -73,7 +79,7 @@ void cx_targets_close(cx_targets *targets);
 void cx_targets_fail(cx_targets *targets, size_t at, const cx_err *err);
 /* Fails when all destinations have failed, with the error of the first. */
 CX_MUST_CHECK bool cx_targets_alive(cx_targets *targets, cx_err *err);
-/* Tells the destinations that the run is still at work, when that is due. */
+/* Tells the destinations that the run is still at work, when that is due. A thread waits for their answers. */
 void cx_targets_renew(cx_targets *targets);
 
 /* Where the destination has this piece, so that the backup may use it; NULL: nowhere. */

@@ -363,6 +363,8 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     if (!choose_cache(run, config, job, name, &cache, err))
         return false;
     spec.cache_dir = cache.path;
+    if (cx_create_runs_ahead(&spec))
+        spec.warning_percent = backup_find_disk_warning(config, cache.path);
     if (!create_with_streams(run, job->content, &spec, layout.named.left_out, &created, err))
         return false;
     if (recipients_changed)

@@ -261,6 +261,7 @@ bool backup_pause_open(backup_pause *pause, const backup_job *job, cx_create_spe
     spec->begin_reading = begin_pause;
     spec->end_reading = end_pause;
     spec->arg = pause;
+    spec->pauses = has_stop(pause) || find_key(pause, "after") != NULL;
     return !has_stop(pause) || backup_pause_lock_service(pause, job->turn_wait_ms, err);
 }
 
