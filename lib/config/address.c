@@ -126,6 +126,14 @@ bool cx_address_is_any(const char *address)
            (inet_pton(AF_INET6, host, &v6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&v6));
 }
 
+bool cx_address_is_loopback(const char *address)
+{
+    CX_AUTO(cx_free) char *host = host_of_normal(address);
+
+    return (is_ip(AF_INET, host) && cx_starts_with(host, "127.")) || strcmp(host, "::1") == 0 ||
+           strcmp(host, "localhost") == 0;
+}
+
 uint16_t cx_address_port(const char *address)
 {
     uint16_t port = 0;

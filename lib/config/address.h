@@ -9,6 +9,8 @@ CX_MUST_CHECK bool cx_address_normal(const char *text, uint16_t default_port, ch
                                      cx_err *err);
 /* 0.0.0.0 or [::] with any port: every address of the host, which no other host can connect to. */
 bool cx_address_is_any(const char *address);
+/* Whether only this host reaches a normal address. */
+bool cx_address_is_loopback(const char *address);
 /* The port of a normal address. */
 uint16_t cx_address_port(const char *address);
 /* The host of one normal address with the port of another; caller owns. */

@@ -173,6 +173,8 @@ bool cx_config_load(const char *path, bool missing_ok, cx_config **config, cx_er
         return cx_conf_fail(&errors, err);
     built->configured_ca_url = built->ca_url;
     use_learned_ca_url(built);
+    if (!cx_config_read_ports(built, err))
+        return false;
     *config = CX_TAKE(built);
     return true;
 }

@@ -9,6 +9,18 @@ enum { CX_CONFIG_GOSSIP_PORT = 7946, CX_API_PORT = 8080, CX_CA_PORT = 8443 };
 /* Why ca_dir counts. */
 typedef enum cx_ca_basis { CX_CA_BY_NAME, CX_CA_BY_PLACE, CX_CA_BY_PIN } cx_ca_basis;
 
+/* What `caxton setup` has chosen for the ports of a lone host. CLOSING: the daemons may not have restarted yet. */
+typedef enum cx_ports {
+    CX_PORTS_UNCHOSEN,
+    CX_PORTS_OPEN,
+    CX_PORTS_CLOSING,
+    CX_PORTS_CLOSED
+} cx_ports;
+
+typedef struct cx_open_addresses {
+    const char *bind_addr, *api_addr, *api_advertise_addr, *ca_url;
+} cx_open_addresses;
+
 typedef struct cx_config {
     const char *path; /* the file read, or "" for defaults alone */
     const char *cluster;
@@ -27,6 +39,9 @@ typedef struct cx_config {
     const char *ca_url;          /* of cx-ca serve, without a slash at the end; "" for none */
     const char
         *configured_ca_url; /* the same, but never the address at which root has found the CA */
+    cx_ports ports;
+    cx_open_addresses
+        open; /* as they are with open ports; while those are closed, the four above are on loopback */
     const char *log_dir;
     const char *run_dir;
     const char *policy_dir; /* default: the folder `policies` beside the config file */
@@ -53,6 +68,9 @@ typedef struct cx_config {
 CX_MUST_CHECK bool cx_config_load(const char *path, bool missing_ok, cx_config **config,
                                   cx_err *err);
 void cx_config_free(cx_config **owner);
+bool cx_config_has_closed_ports(const cx_config *config);
+/* Puts the addresses of `open` in force in this copy, for comparing options with what config.yaml says. */
+void cx_config_use_open_addresses(cx_config *config);
 /* Path of a file in cert_dir, run_dir or data_dir; caller owns. */
 char *cx_config_cert(const cx_config *config, const char *name);
 char *cx_config_run(const cx_config *config, const char *name);

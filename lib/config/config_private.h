@@ -48,6 +48,9 @@ extern const size_t cx_config_row_count;
 const char *cx_config_kind_text(enum kind kind); /* for messages: "an address" */
 bool cx_config_has_kind(const struct setting *setting, cx_conf_kind kind);
 
+/* config_ports.c: sets `ports` and `open`, and moves the addresses to loopback if the ports are closed. */
+CX_MUST_CHECK bool cx_config_read_ports(cx_config *config, cx_err *err);
+
 /* config_values.c */
 const char *cx_config_keep_text(cx_config *config, char *text); /* the config becomes its owner */
 void cx_config_read_setting(cx_config *config, const struct setting *setting, const cx_conf *conf,

@@ -10,7 +10,13 @@ declare is_seed own_folder own_role joined_group
 invite() {
     local answer
     [[ ${option[hosts]} != 0 && -n $(cx-config get ca_url --raw) ]] && cx-config has-ca >/dev/null || return 0
+    if needs_opening; then
+        say "cx listens only on loopback, so there is no token. To open the ports and add hosts: sudo caxton bootstrap --hosts 2"
+        return
+    fi
     answer=$(tool cx-ca token create --hosts "${option[hosts]}" --json)
+    # `caxton setup` takes any other token as a sign that the ports are needed.
+    [[ -e $(first_token_file) ]] || jq -r .id <<<"$answer" | write_file "$(first_token_file)"
     invitation=$(jq -r '"echo \(.token) | sudo caxton bootstrap --token-file -"' <<<"$answer")
     is_for_people || jq -c --argjson changed "$changed" --arg time "$(utc_time)" --arg run "$run_id" '{time: $time, run_id: $run, phase: "next", step: "invite",
         status: "ok", detail: {command: "echo \(.token) | sudo caxton bootstrap --token-file -", hosts, expires_at}, $changed}' <<<"$answer"

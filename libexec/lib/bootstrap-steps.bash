@@ -16,6 +16,7 @@ declare -A step_titles=(
     [start_node]="start the node"
     [wait_for_quorum]="wait for a majority of the nodes"
     [start_ca]="start the CA's server"
+    [open_ports]="open the ports"
     [end_removal]="end an earlier removal"
     [synchronize_state]="wait until the nodes see each other"
     [record_backup_key]="record the key of the backups"

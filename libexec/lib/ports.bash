@@ -146,13 +146,14 @@ list_open_ports() {
     gossip=$(cx-config get bind_addr --raw)
     api=$(cx-config get api_addr --raw)
     url=$(cx-config get ca_url --raw)
-    if [[ -n $url ]] && cx-config has-ca >/dev/null; then ca=$(ca_listen_address "$url" "$CX_CONFIG"); fi
+    if [[ -n $url ]] && cx-config has-ca >/dev/null; then ca=$(ca_listen_address "$url" "${CX_CONFIG:-/etc/caxton/config.yaml}"); fi
     watcher=$(daemon_option CX_HEALTH_WATCH --peer-listen)
     watcher=${watcher:-${api%:*}:9181}
     # The watcher may have taken any free port. Its tag says which.
     tag=$(cx-gossip members --timeout 3s --json 2>/dev/null |
         jq -r --arg node "$(cx-config get node_id --raw)" '.members[] | select(.node_id == $node).tags.watch // ""') || tag=""
     [[ -z $tag ]] || watcher=${watcher%:*}:${tag##*:}
+    ! has_closed_ports || ca="" watcher=""
     jq -nc '[$ARGS.positional[] | select(test("^(127\\.|\\[::1]|localhost:)") | not) | capture(":(?<port>[0-9]+)$").port | tonumber] | unique' \
         --args "$gossip" "$api" "$ca" "$watcher" "$(daemon_option CX_HEALTH_WATCH --listen)"
 }

@@ -84,7 +84,7 @@ verify_move() {
 # tell_hosts: a step on the CA's host, after ca_url has changed. Each living host writes that to its own configuration.
 tell_hosts() {
     local name words living
-    ! is_planned || return 0
+    ! is_planned && ! has_closed_ports || return 0
     words=(caxton security move-ca --use "$(cx-config get ca_url --raw)")
     living=$(cluster_nodes alive)
     for name in $(cluster_nodes); do

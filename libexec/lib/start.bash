@@ -6,6 +6,8 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=ports.bash
 source "${BASH_SOURCE[0]%/*}/ports.bash"
+# shellcheck source=lone-ports.bash
+source "${BASH_SOURCE[0]%/*}/lone-ports.bash"
 
 declare timeout service_config
 
@@ -70,6 +72,7 @@ start_ca() {
     url=$(planned_value ca_url)
     [[ -n $url ]] || url=$(default_ca_url)
     if is_planned; then
+        ! has_closed_ports || url=$(cx-config get ca_url --raw)
         detail=$url
         [[ -z $(planned_value ca_url) ]] || ! cx-config has-ca --config "$scratch/config.yaml" >/dev/null || ca_answers "$url" || changed=true
         return

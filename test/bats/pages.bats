@@ -14,6 +14,7 @@ declare -gA run_elsewhere=(
     ["doc/reference/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats
+    ["doc/reference/firewall.md"]=test/journeys/ports.bats
     ["doc/reference/jobs.md"]=test/services/cron-line.bats
     ["doc/reference/members.md"]=test/journeys/members.bats
     ["doc/reference/applications.md"]=test/journeys/wordpress.bats

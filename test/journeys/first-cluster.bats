@@ -68,12 +68,13 @@ make_key() {
     made_key=$(grep -o '^ssh-ed25519 [[:graph:]]*' "$screen")
 }
 
-# finish_setup: gives the server that key, and answers the remaining questions.
+# finish_setup [QUESTION]: gives the server that key, and answers the remaining questions. QUESTION is one that only a lone host gets.
 finish_setup() {
     allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
     reply_as_told "Look after postgresql on node-1? [Y/n]"
     reply_as_told "Website [no more]:"
+    (($# == 0)) || reply_as_told "$1"
     reply_as_told "Save the rest of each host? [Y/n]" n # servers.bash says yes
     reply_as_told "Directory [no more]:" /srv/files
     reply_as_told "Directory [no more]:"
@@ -134,7 +135,7 @@ bring_back() {
     reply_as_told "Heartbeat [none]:" "$HOOK/beat"
     name_storage
     make_key
-    finish_setup
+    finish_setup "Will other servers, people's tools or containers connect to cx? [y/N]"
     are_recoverable node-1 1
     has_received /beat .
     keep_kit

@@ -102,6 +102,7 @@ patch_now() {
     reply "Watch it all the same? [y/N]"
     reply "Watch https://shop.example.org/? [Y/n]"
     reply "Website [no more]:"
+    reply "connect to cx? [y/N]"
     reply "Save the rest of each host? [Y/n]" n # servers.bash says yes
     reply "Directory [no more]:"
     reply "Kit [recovery-kit.age]:"

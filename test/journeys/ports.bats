@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# "Ports" of doc/install.md. node-1 gets the rule for nftables, node-2 that for ufw, and node-9 is a stranger. Both members run sshd
+# doc/reference/firewall.md. node-1 gets the rule for nftables, node-2 that for ufw, and node-9 is a stranger. Both members run sshd
 # and a container. Another program has the watcher's port on node-2.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; terminal.bash sets variables
 # bats file_tags=night
@@ -45,7 +45,7 @@ gets_udp() {
 }
 
 type_rule() { # NAME HEADING ADDRESSES
-    follow "$1" doc/install.md "$2" 1 "1i $(block doc/install.md Ports |
+    follow "$1" doc/reference/firewall.md "$2" 1 "1i $(block doc/reference/firewall.md "A firewall" |
         sed "/^ports=/s/=.*/=$(list_ports "$1")/; s/,192.*/$3/" | paste -sd ';')" >&2
 }
 
@@ -74,7 +74,7 @@ assert_cluster_works() {
     local port ports
     enter node-1 "$(block doc/your-server.md "Start cx")"
     await_end
-    assert_equal "ports=$(list_ports node-1)" "$(block doc/install.md Ports | grep ^ports=)"
+    assert_equal "ports=$(list_ports node-1)" "$(block doc/reference/firewall.md "A firewall" | grep ^ports=)"
     assert_regex "$output" " $(list_ports node-1 | sed 's/,/, /g')\\. .*doc/install.md#ports"
 
     run -0 --separate-stderr as_user node-2 "$(grep -o 'echo cxj1.*' <<<"$output") --api-addr :8090"

@@ -1,8 +1,9 @@
 #!/usr/bin/env bats
 # What the README promises, on three empty machines, with its commands and those of the guides. The stage older runs this file again on Debian 12.
-# shellcheck disable=SC2016 # scripts for the machines
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; terminal.bash sets variables
 
 load journey
+load terminal
 export USER_UMASK=077
 
 export BATS_TEST_TIMEOUT=1800 # for the outage of ten minutes
@@ -301,4 +302,142 @@ has_called() {
         # shellcheck disable=SC2086 # two words
         [[ $(notices firing $subject) == 1 ]] || fail "$subject: $(mails)"
     done
+}
+
+# ---- a lone server. Each test has new machines.
+
+# begin_alone NAME…: starts cx on node-4, whose line for further hosts is then $line.
+begin_alone() {
+    local file
+    for file in "$MACHINES"/node-*.pid; do power_off "$(basename "$file" .pid)"; done
+    : >"$HOOKED/received"
+    new_machines node-4 "$@"
+    put_off_timers node-4
+    line=$(follow node-4 README.md "On your servers" 1 | jq -r 'select(.step == "invite").detail.command')
+    as_user node-4 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
+}
+
+# press_enter_in_setup: at every question.
+press_enter_in_setup() {
+    enter node-4 "$(block README.md "On your servers" 2)"
+    while wait_until 180 is_asked_anything && kill -0 "$terminal" 2>/dev/null; do reply ""; done
+    await_end
+}
+
+# list_listeners NAME: prints the addresses at which programs of cx listen, by TCP or UDP.
+list_listeners() {
+    on "$1" ss -Hlntup | awk '/"cx-/ {print $5}' | sort -u | paste -sd ' '
+}
+
+assert_closed() { # NAME
+    assert_equal "$(list_listeners "$1")" "$(echo 127.0.0.1:{7946,8080,8443,9180,9181})"
+}
+
+assert_open() { # NAME
+    assert_equal "$(list_listeners "$1")" "$(echo 0.0.0.0:{7946,8080,8443,9181} 127.0.0.1:9180)"
+}
+
+# is_well NAME: but for the load, which the machines share with other tests.
+is_well() {
+    as_user "$1" 'sudo caxton status --json || true' | jq -c '[.checks[] | select(.status != "ok" and (.host or .load or .informational | not))]' |
+        tee /dev/stderr | jq -e 'length == 0'
+}
+
+has_ports_note() { # NAME
+    as_user "$1" 'sudo caxton status --json || true' | jq -e .needless_ports
+}
+
+assert_members() { # NAME COUNT
+    assert_equal "$(on "$1" cx-gossip members --status alive --json | jq .count)" "$2"
+}
+
+@test "readme: after two commands with Enter, a lone server listens only on loopback, until it invites a host" {
+    local port
+    begin_alone node-5
+    as_user node-4 'sudo caxton edit alerts --merge -' >&2 <<<"alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK/page'}}}"
+
+    press_enter_in_setup
+
+    assert_output --partial "connect to cx? [y/N]"
+    assert_closed node-4
+    for port in 7946 8080 8443 9180 9181; do
+        run ! on node-5 timeout 3 bash -c ": </dev/tcp/10.0.0.4/$port"
+    done
+    is_well node-4
+    run ! has_ports_note node-4
+
+    press_enter_in_setup
+    refute_output --partial "connect to cx?"
+    run -0 as_user node-4 'sudo caxton bootstrap'
+    refute_output --partial cxj1
+    run -69 as_user node-4 'sudo cx-ca token create'
+    run -64 as_user node-4 'sudo caxton security token create --ttl 99d'
+    assert_closed node-4
+
+    run -0 --separate-stderr follow node-4 doc/first-cluster.md "Add hosts"
+    assert_regex "$stderr" "has opened its ports"
+    assert_open node-4
+    as_user node-5 "$line" 2>&1 | grep "token is revoked"
+    as_user node-5 "$(jq -r 'select(.step == "invite").detail.command' <<<"$output")" >&2
+    assert_members node-4 2
+    assert_equal "$(<"$HOOKED/received")" ""
+}
+
+# bats test_tags=long
+@test "lone server: Enter keeps the ports open for a further certificate or token, and --yes for the line of bootstrap" {
+    begin_alone node-5
+    as_user node-4 'sudo caxton setup --yes' >&2
+    assert_open node-4
+    has_ports_note node-4
+    as_user node-4 'sudo caxton setup --open-ports' >&2
+    run ! has_ports_note node-4
+    as_user node-5 "$line" >&2
+    run -73 as_user node-4 'sudo caxton setup --close-ports'
+    assert_open node-4
+
+    for command in "issue --operator eve --role viewer --output eve" "token create"; do
+        begin_alone
+        as_user node-4 "sudo caxton security $command" >&2
+        press_enter_in_setup
+        assert_output --partial "connect to cx? [Y/n]"
+        assert_open node-4
+    done
+}
+
+# bats test_tags=long
+@test "lone server: a killed closing is finished, lasts over a reboot and a recovery, and a token ends it" {
+    begin_alone node-{5,6,9}
+    on node-9 bash -ec 'useradd --create-home --password "*" backups; systemctl start ssh'
+    as_user node-4 'ssh-keygen -q -t ed25519 -N "" -f key; echo correct horse >passphrase; cat key.pub' |
+        on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
+    as_user node-4 "sudo caxton bootstrap --reconfigure --hosts 0 --watcher-addr :9181
+        echo $HOOK/page | sudo caxton setup --yes --notify-file - --no-rest-of-host --storage sftp://backups@10.0.0.9/~/caxton --credentials-file key \
+        --host-key '$(cut -d ' ' -f 1,2 "$MACHINES/node-9/etc/ssh/ssh_host_ed25519_key.pub")' --kit recovery-kit.age --passphrase-file passphrase" >&2
+    : >"$HOOKED/received"
+
+    # The command is killed where it would restart the daemons.
+    run -137 on node-4 bash -c 'timeout() { [[ $3 != try-restart ]] || kill -9 $$; command timeout "$@"; }
+        export -f timeout; exec caxton setup --close-ports'
+    assert_open node-4
+    run -0 has_ports_note node-4
+    as_user node-4 "$(jq -r .close <<<"$output")" >&2
+
+    assert_closed node-4
+    is_well node-4
+    power_off node-4
+    power_on node-4
+    wait_until 120 is_well node-4
+    assert_closed node-4
+    assert_equal "$(<"$HOOKED/received")" ""
+
+    as_user node-4 'tar -c recovery-kit.age passphrase' | as_user node-5 'tar -x'
+    run -0 as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --dry-run'
+    assert_output --regexp 'no answer from 10.0.0.4:8080\. .*last sign of life in the storage: node-4.*ports of node-4 were closed'
+    power_off node-4
+    as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --yes' >&2
+    assert_closed node-5
+
+    follow node-5 doc/operators.md "Another host" | jq -r .token | as_user node-6 'sudo caxton bootstrap --token-file -' >&2
+    assert_open node-5
+    assert_members node-6 2
 }

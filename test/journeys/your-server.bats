@@ -46,6 +46,10 @@ is_recoverable() { # NAME
     as_user "$1" 'sudo caxton status --json || true' | jq -e '.checks[] | select(.name == "recoverable").status == "ok"'
 }
 
+assert_only_loopback() { # NAME
+    assert_equal "$(on "$1" ss -Hlntup | awk '/"cx-/ {sub(/:[0-9]+$/, "", $5); print $5}' | sort -u)" 127.0.0.1
+}
+
 assert_no_notice() {
     assert_equal "$(jq -c 'select(.path == "/page").body.title | select(contains("this is a test") | not)' "$HOOKED/received")" ""
 }
@@ -65,6 +69,7 @@ assert_no_notice() {
 
     assert_output --regexp 'go on if you close this terminal.*this server is recoverable.*backup safety --accept'
     grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
+    assert_only_loopback node-1
     on node-1 rm /srv/film
     type_block node-1 "Is all well"
     assert_output --partial "This risk is accepted"
@@ -123,6 +128,7 @@ assert_no_notice() {
 
     assert_output --regexp 'Now point these names at 10.0.0.2:.*shop.example.org$'
     assert_shop_serves 10.0.0.2
+    assert_only_loopback node-2
     power_off node-1
     wait_until 300 is_recoverable node-2
 }
@@ -144,6 +150,7 @@ EOF
     end_block node-3
 
     assert_shop_serves 10.0.0.3
+    assert_only_loopback node-3
     assert_output --regexp 'This host is node-1 again.*What is left to you.*at.*10.0.0.3.*DNS'
     refute_output --regexp 'Done|skipped|no backup of the node'
     (($(grep -c '^ok' <<<"$output") <= 12))

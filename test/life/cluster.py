@@ -179,7 +179,7 @@ class Cluster:
         return host
 
     def make_token(self, options):
-        return self.type(f"sudo cx-ca token create {options}").check().json()["token"]
+        return self.type(f"sudo caxton security token create {options}").check().json()["token"]
 
     def join(self, host):
         self.run(f"sudo caxton bootstrap --node-id {host.name} --token-file -", host, stdin=self.make_token(f"--node-id {host.name}"))

@@ -43,8 +43,20 @@ def edit_settings(cluster):
     cluster.run("sudo caxton edit files/note --from -", stdin=f"#!/bin/sh\necho {next(cluster.numbers)}\n")
 
 
-@operator(costs=60, hosts=(1, 2, 3), owns="the members", must_finish=True)
-def add_host(cluster):
+def close_ports(cluster):
+    """Only on a lone host, and with a release that can."""
+    first = cluster.hosts[cluster.ca_host]
+    if len(cluster.hosts) > 1 or cluster.joining or cluster.is_half_upgraded or "--close-ports" not in first.machine.as_user("caxton setup --help || true").out:
+        return
+    with cluster.history.trouble("maintenance", "close_ports", first.name):
+        cluster.run("""sudo caxton setup --close-ports && ! sudo ss -Hlntup | grep '"cx-' | grep -v ' 127.0.0.1:'""")
+
+
+@operator(costs=60, hosts=(1, 2, 3), owns="the members", must_finish=True, ports=["kept", "closed"])
+def add_host(cluster, ports):
+    """The token opens ports that were closed."""
+    if ports == "closed":
+        close_ports(cluster)
     if not cluster.joining:
         number = 1 + max(int(name[5:]) for record in cluster.history.ledgers()["members"] for name in record["hosts"])
         if number > outside.HOSTS_MAX:
@@ -232,12 +244,14 @@ def new_kit(cluster):
     cluster.make_kit()
 
 
-@operator(costs=60, owns="the kit", must_finish=True)
-def set_up_again(cluster):
+@operator(costs=60, owns="the kit", must_finish=True, ports=["kept", "closed"])
+def set_up_again(cluster, ports):
     """The same receiver, and the kit once more. The judge would miss whatever else the settings lost."""
     host = cluster.hosts[cluster.ca_host]
     if "--notify-file" not in host.machine.as_user("caxton setup --help || true").check().out:
         raise Skipped("this release has no setup")
+    if ports == "closed":
+        close_ports(cluster)
     cluster.kit = cluster.run_with_kit(f"echo http://{machines.OUTSIDE}:8000/page | sudo caxton setup --yes --notify-file - {KIT}", host)
 
 

@@ -7,6 +7,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "closed_ports.h"
 #include "commands.h"
 #include "config/config.h"
 #include "config/sender.h"
@@ -191,9 +192,9 @@ static bool write_config(const cx_run *run, const ca_leaf_request *leaf_request,
         return run->dry_run || cx_replace(path, 0644, cx_bytes_of(text), err);
     }
     values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id", config->node_id,
-                       "api_addr", config->api_advertise_addr);
+                       "api_addr", config->open.api_advertise_addr);
     if (config->ca_url[0] != '\0')
-        json_object_set_new(values, "ca_url", json_string(config->ca_url));
+        json_object_set_new(values, "ca_url", json_string(config->open.ca_url));
     return run->dry_run || cx_config_write(path, values, err);
 }
 
@@ -263,6 +264,8 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
             "the certificate is valid for less than --validity, because the CA's ends earlier");
     if (changed && !write_config(run, &leaf_request, option->output, err))
         return false;
+    if (changed)
+        ca_remark_on_closed_ports(run, &leaf_request.identity);
     if (files.dropped_crl)
         cx_remark(run, "%s belonged to another CA and was removed", files.crl);
     document =

@@ -144,16 +144,20 @@ static void *get_server_context(void *arg)
     return cx_tls_server_optional(self->tls);
 }
 
-/* Without a host, the server listens on all IPv4 addresses; on IPv6 too where this host is known by such an address. */
+/* Without a host, the server listens on all IPv4 addresses; on IPv6 too where this host is known by such an address. Closed
+ * ports leave only the port of --listen. */
 static char *listen_address(const serve_self *self)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     const char *listen = self->option->listen;
     cx_err unused;
 
-    if (listen[0] == ':' && cx_config_load(self->run->config_path, true, &config, &unused) &&
-        (config->advertise_addr[0] == '[' || config->bind_addr[0] == '[' ||
-         strchr(config->ca_url, '[') != NULL))
+    if (!cx_config_load(self->run->config_path, true, &config, &unused))
+        return cx_strdup(listen);
+    if (cx_config_has_closed_ports(config))
+        return cx_format("127.0.0.1%s", strrchr(listen, ':') ?: "");
+    if (listen[0] == ':' && (config->advertise_addr[0] == '[' || config->bind_addr[0] == '[' ||
+                             strchr(config->ca_url, '[') != NULL))
         return cx_format("[::]%s", listen);
     return cx_strdup(listen);
 }

@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "closed_ports.h"
 #include "commands.h"
 #include "emit.h"
 #include "pki/csr.h"
@@ -177,6 +178,8 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
         !ca_leaf_make(store, key, &leaf_request, how, option->force, &cert, &changed, err) ||
         !ca_withdraw_higher_roles(store, &leaf_request.identity, revoked, err))
         return false;
+    if (leaf_request.identity.kind == CX_IDENTITY_NODE)
+        ca_remark_on_closed_ports(run, &leaf_request.identity);
     return print_result(run, option, store, &leaf_request, cert, changed, revoked, err);
 }
 

@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "closed_ports.h"
 #include "commands.h"
 #include "config/config.h"
 #include "tokens.h"
@@ -128,6 +129,10 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
         !ca_store_open(run, &option->ca, &store, err) ||
         !fill_token(run, option, store, &token, err))
         return false;
+    if (is_for_service)
+        ca_remark_on_closed_ports(run, NULL);
+    else if (!ca_need_open_ports(run, err))
+        return false;
     expires_at_ms = store->now_ms + option->ttl_ms;
     if (!run->dry_run &&
         !ca_token_add(store, &token, is_for_service ? &service : NULL, hosts, expires_at_ms, err))
@@ -148,9 +153,11 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
 const cx_command ca_token_create = {
     .name = "token create",
     .summary = "make a token with which hosts join the cluster, or certify a service",
-    .description = "The token contains the CA's address and the hash of its certificate, so that "
-                   "the new host can check the CA before it sends anything. On the new host, with "
-                   "the token on standard input: caxton bootstrap --token-file -",
+    .description =
+        "The token contains the CA's address and the hash of its certificate, so that "
+        "the new host can check the CA before it sends anything. On the new host, with "
+        "the token on standard input: caxton bootstrap --token-file -. Where the ports are closed, "
+        "`caxton security token create` opens them for a host, and cx-ca itself refuses.",
     .options = create_table,
     .options_size = sizeof(struct create_options),
     .changes = true,

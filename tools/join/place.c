@@ -351,6 +351,7 @@ bool place_open(cx_run *run, const struct place_options *option, struct place *p
     if (!make_absolute(run->config_path, &place->config_path, err) ||
         !cx_config_load(place->config_path, true, &place->present, err))
         return false;
+    cx_config_use_open_addresses(place->present);
     place->is_configured = cx_exists(place->config_path);
     fill_in(place);
     if (!check_options(place->option, err) || !take_paths(place, err))

@@ -7,6 +7,12 @@ source "${BASH_SOURCE[0]%/*}/../variables.bash"
 declare kit_dir
 directory_keys=(data_dir cert_dir log_dir run_dir ca_dir policy_dir)
 
+# show_written_config FILE: prints its values with their origins. A copy is read, since closed ports would hide the addresses.
+show_written_config() {
+    cat "$1" >"$scratch/written.yaml"
+    cx-config show --origin --json --config "$scratch/written.yaml"
+}
+
 # read_old_config: writes the configuration to start from to $scratch/old-config.json, with the origins of its values. That is
 # the backup's, else the kit's; keys of this host's own file go first.
 read_old_config() {
@@ -22,9 +28,9 @@ read_old_config() {
             | .api_addr = {origin: "proof:", value: ($host[0].api_addr // "0.0.0.0:8080" | sub("^.*:"; "0.0.0.0:"))}
             | .tags = {origin: "proof:", value: ($host[0].tags // {} | to_entries | map("\(.key)=\(.value)"))}'
     fi
-    cx-config show --origin --json --config "$file" | jq --slurpfile host "$scratch/host.json" "$filter" >"$scratch/of-backup.json"
+    show_written_config "$file" | jq --slurpfile host "$scratch/host.json" "$filter" >"$scratch/of-backup.json"
     echo '{}' >"$scratch/of-host.json"
-    [[ ! -e $CX_CONFIG ]] || cx-config show --origin --json | jq 'with_entries(select(.value.origin | contains(":")))' >"$scratch/of-host.json"
+    [[ ! -e $CX_CONFIG ]] || show_written_config "$CX_CONFIG" | jq 'with_entries(select(.value.origin | contains(":")))' >"$scratch/of-host.json"
     jq -s add "$scratch"/of-{backup,host}.json >"$scratch/old-config.json"
 }
 
@@ -99,4 +105,17 @@ plan_config() {
         "$scratch/recovery.json" --args "${words[@]}")
     jq -r --arg address "$address" --argjson set "$set" -f "$lib/recover/config.jq" "$scratch/old-config.json" >"$scratch/config.yaml"
     cx-config show --config "$scratch/config.yaml" >/dev/null
+}
+
+lost_ports_state() {
+    ports_state "$scratch/old/config/config.yaml.ports" 2>/dev/null || echo closed
+}
+
+# keep_ports_choice: gives this host the lost one's choice of closed or open ports. Hosts that have joined since the backup need them open.
+keep_ports_choice() {
+    [[ ! -e $(ports_file) && $(plan_value '.lost == "cluster" and .others == []') == true ]] || return 0
+    case $(lost_ports_state) in
+        clos*) note_ports closed ;;
+        open*) note_ports open ;;
+    esac
 }

@@ -61,6 +61,7 @@ pin_backups() {
 write_config() {
     detail=$(jq -nc --arg address "$(planned_value advertise_addr)" '{advertise_addr: $address}')
     ! is_planned || return 0
+    keep_ports_choice
     cmp -s "$scratch/config.yaml" "$CX_CONFIG" || write_public "$CX_CONFIG" <"$scratch/config.yaml"
     keep_out_of_backups "${option[kit]}" "${option[passphrase_file]}"
 }
@@ -155,7 +156,7 @@ make_owner() {
     step_has_work owner || return 0
     [[ -d $home ]] || fail_step "$name has no home directory for a certificate: $home"
     certify_owner "$new" "$name" --kept-on "${option[node_id]}"
-    cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url} | to_entries[]
+    cx-config show --json --config "$scratch/config.yaml" | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url} | to_entries[]
         | select(.value != "") | "\(.key): \(.value | tojson)"' >"$new/config.yaml"
     if as_owner "$home" [ -e "$own_folder/operator.crt" ]; then
         old=$own_folder.old-$(date +%Y%m%dT%H%M%S)-$$

@@ -130,8 +130,8 @@ static bool add_proof(const cx_run *run, const cx_config *config, struct records
     json_t *fields = json_pack(
         "{s:s, s:i, s:s, s:s, s:s, s:s, s:s, s:o, s:b, s:o, s:O}", "kind", "backup_key", "format",
         1, "cluster", config->cluster, "node_id", config->node_id, "sign_key", key_text,
-        "advertise_addr", config->advertise_addr, "api_addr", config->api_advertise_addr, "ca_url",
-        cx_json_text_or_null(config->ca_url), "has_ca", records->has_ca, "tags",
+        "advertise_addr", config->advertise_addr, "api_addr", config->open.api_advertise_addr,
+        "ca_url", cx_json_text_or_null(config->open.ca_url), "has_ca", records->has_ca, "tags",
         record_list_tags(config), "members", records->members);
     CX_AUTO(cx_free) char *timeless = json_dumps(fields, JSON_SORT_KEYS);
 

@@ -42,6 +42,9 @@ json_t *record_list_members(const cx_config *config, const json_t *known)
         node_id = cx_json_text_or_empty(member, "node_id");
         if (json_is_true(json_object_get(member, "node_missing")))
             api_addr = json_string_value(json_object_get(known, node_id)) ?: guess;
+        /* A recovery would take its own loopback for this host. */
+        if (cx_config_has_closed_ports(config) && strcmp(node_id, config->node_id) == 0)
+            api_addr = config->open.api_advertise_addr;
         if (api_addr != NULL && !cx_json_has_text(member, "status", "left"))
             add_member(members, node_id, api_addr);
     }

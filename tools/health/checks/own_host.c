@@ -85,6 +85,23 @@ char *health_find_kit(const cx_config *config)
     return NULL;
 }
 
+bool health_has_needless_ports(const cx_config *config, const json_t *cluster)
+{
+    const json_t *member;
+    size_t at;
+
+    json_array_foreach (json_object_get(cluster, "members"), at, member)
+        if (!cx_json_has_text(member, "node_id", config->node_id) &&
+            !cx_json_has_text(member, "status", "left"))
+            return false;
+    if (cluster == NULL || !cx_config_uses_systemd(config->path))
+        return false;
+    return config->ports == CX_PORTS_CLOSING ||
+           (config->ports == CX_PORTS_UNCHOSEN && config->bootstrap_expect == 1 &&
+            !(cx_address_is_loopback(config->bind_addr) &&
+              cx_address_is_loopback(config->api_addr)));
+}
+
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks)
 {
     CX_AUTO(cx_free) char *path = cx_config_results(config);

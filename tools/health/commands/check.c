@@ -262,6 +262,9 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
                            .kit_path = kit_path,
                            .task_warnings = warnings,
                            .old_copies = old_copies,
+                           .has_needless_ports =
+                               has_summary &&
+                               health_has_needless_ports(session->config, session->cluster),
                            .wall_ms = cx_wall_ms()};
 
     run->answer_no = health != CX_HEALTH_OK;
@@ -292,6 +295,10 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
         json_object_set(document, "task_warnings", warnings);
     if (json_array_size(old_copies) > 0 && !run->table)
         json_object_set(document, "old_copies", old_copies);
+    if (facts.has_needless_ports && !run->table)
+        json_object_set_new(
+            document, "needless_ports",
+            json_pack("{s:s, s:s}", "close", SUMMARY_CLOSE_PORTS, "accept", SUMMARY_OPEN_PORTS));
     if (silences != NULL && !run->table)
         json_object_set(document, "silences", silences);
     return cx_emit(run, document, err) && (!run->table || health_print_reasons(run, checks, err));

@@ -477,6 +477,18 @@ static void add_old_copies_note(const json_t *copies, cx_buffer *out)
     layout_command(out, "Remove them:", "sudo caxton restore old --discard");
 }
 
+/* A workstation or a container may need the ports, so this is only a note. */
+static void add_ports_note(cx_buffer *out)
+{
+    cx_buffer_add_text(out, "\n");
+    layout_paragraph(out, "Note",
+                     "this server is alone, but cx listens to the network. Only other servers, "
+                     "people's tools and containers need that",
+                     MESSAGE_LINES_MAX);
+    layout_command(out, "To close the ports:", SUMMARY_CLOSE_PORTS);
+    layout_command(out, "To accept that:", SUMMARY_OPEN_PORTS);
+}
+
 /* ---- public */
 
 void summary_write(const summary_facts *facts, cx_buffer *out)
@@ -506,6 +518,8 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
     add_rest_note(facts->checks, out);
     add_unsafe_notes(facts->checks, out);
     add_safety_note(facts->checks, out);
+    if (facts->has_needless_ports)
+        add_ports_note(out);
     add_host_notes(facts->checks, out);
     add_task_notes(facts->task_warnings, out);
     add_old_copies_note(facts->old_copies, out);

@@ -6,6 +6,9 @@
 
 #include "health/checks/check.h"
 
+#define SUMMARY_CLOSE_PORTS "sudo caxton setup --close-ports"
+#define SUMMARY_OPEN_PORTS  "sudo caxton setup --open-ports"
+
 typedef struct summary_facts {
     const json_t *checks;  /* as check.h makes them */
     const json_t *cluster; /* GET /api/v1/cluster; NULL: not known */
@@ -16,6 +19,7 @@ typedef struct summary_facts {
     const char *kit_path;        /* of a recovery kit that lies on this host; or NULL */
     const json_t *task_warnings; /* checks/task_warnings.h; NULL: none */
     const json_t *old_copies;    /* service/old_copies.h; NULL: none */
+    bool has_needless_ports;     /* checks/own_host.h */
 } summary_facts;
 
 void summary_write(const summary_facts *facts, cx_buffer *out);

@@ -405,7 +405,10 @@ static bool listen_there(watch_peers *peers, const char *wanted, cx_err *err)
     CX_AUTO(cx_free) char *usual = cx_address_combine(config->api_addr, "x:" PEERS_PORT);
     CX_AUTO(cx_free) char *free_port = cx_address_combine(config->api_addr, "x:0");
     CX_AUTO(cx_free) char *bound = NULL;
+    CX_AUTO(cx_free) char *closed = NULL;
 
+    if (wanted != NULL && strchr(wanted, ':') != NULL && cx_config_has_closed_ports(config))
+        wanted = closed = cx_address_combine(config->api_addr, wanted);
     if (!listen_at(peers, wanted != NULL ? wanted : usual, err) &&
         (wanted != NULL || !listen_at(peers, free_port, err)))
         return false;

@@ -142,6 +142,7 @@ def make_plan(
         "ca_host": ca_host,
         "ca_config": ca["config"],
         "ca_url": ca["ca_url"],
+        "ca_has_closed_ports": ca.get("has_closed_ports", False),
         "ca_gossip_addr": ca["advertise_addr"],
         "ca_address": find_ca_address(ca, ca_host, str(hostvars[ca_host].get("cx_address", ""))),
         "ca_fingerprint": ca["authorities"][0] if ca["authorities"] else "",

@@ -46,6 +46,16 @@ def read_config(module: Any, path: Path, is_installed: bool) -> dict[str, Any]:
     return {**config, **dict(re.findall(r"""^(cluster|node_id|\w+_dir): *["']?([^"'\s]+)""", read(path), re.M))}
 
 
+def read_closed_ports(module: Any, path: Path) -> dict[str, Any]:
+    """While the ports are closed, cx shows loopback as the CA's address. A copy of the file has the one that other hosts need."""
+    if json.loads(read(Path(f"{path}.ports")) or "{}").get("state", "open") == "open":
+        return {}
+    copy = Path(module.tmpdir, path.name)
+    copy.write_bytes(path.read_bytes())
+    stdout = module.run_command(["cx-config", "get", "ca_url", "--raw", "--config", str(copy)], check_rc=True, expand_user_and_vars=False)[1]
+    return {"has_closed_ports": True, "ca_url": stdout.strip()}
+
+
 def has_ca(module: Any, ca_dir: Path, can_ask: bool) -> bool:
     """Releases up to 0.3.0 don't know the question, and say nothing on stdout. The roles look again after the upgrade."""
     stdout = module.run_command(["cx-config", "has-ca", "--json", "--config", module.params["config"]], expand_user_and_vars=False)[1] if can_ask else ""
@@ -90,7 +100,7 @@ def look(module: Any) -> dict[str, Any]:
         host["predates_settings"] = status is not None and "settings" not in status
         host["serial"] = ask(module, "cx-ca", "show", str(certificate))["items"][0]["serial"]
         if host["has_ca"]:
-            host.update(look_at_cluster(module))
+            host.update({**look_at_cluster(module), **read_closed_ports(module, path)})
     return host
 
 

@@ -27,6 +27,14 @@
 - name: Add the host
   when: inventory_hostname in cx_plan.join and not ansible_check_mode
   block:
+    - name: Open the ports of the first host, which was alone
+      cx_command:
+        argv: [caxton, setup, --open-ports]
+        config: "{{ cx_plan.ca_config }}"
+      delegate_to: "{{ cx_plan.ca_host }}"
+      throttle: 1
+      when: cx_plan.ca_has_closed_ports
+
     - name: Make a token for this host alone
       cx_command:
         argv: [cx-ca, token, create]
