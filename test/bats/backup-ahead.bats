@@ -102,7 +102,7 @@ is_saved() {
 @test "a dump waits for the upload if the disk is at its warning, or takes no more" {
     describe shop "streams: {dump: {save: $(shell 'cat rows; du -sm near/prod/web-1/v2/packs >uploaded')}}"
     echo 'alerts: {warning: [{name: filesystem_filling, condition: filesystem_space > 1%, action: send_alert}]}' >etc/policies/alerts.yaml
-    run -0 cx-backup create --service shop --repo near --limit-upload 16MiB
+    run -0 cx-backup create --service shop --repo near --limit-upload 4MiB
     (($(cut -f 1 uploaded) > 15))
 
     rm -r etc/policies/alerts.yaml near cache
@@ -167,7 +167,7 @@ is_saved() {
 # bats test_tags=ci
 @test "a dump that was cut off goes on with what it has stored" {
     need faketime
-    has_packs() { (($(find near -name '*.zst.age' -size +256k | wc -l) >= 12)); }
+    has_packs() { (($(find near -size +256k | wc -l) >= 12)); }
     repo=$PWD/near
     mkdir near
     set_policy
@@ -177,6 +177,7 @@ is_saved() {
     start_daemon shop cx-backup run --services --limit-upload 2MiB
     wait_until 30 has_packs
     stop_daemon shop TERM 30
+    assert_equal "$(backup_count)" 1
 
     run -0 cx-backup run --services
 
