@@ -22,6 +22,8 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
 # shellcheck source=/dev/null # shellcheck reads it by itself
 source "${BASH_SOURCE[0]%/*}/runbook-steps.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/runbook-looks.bash"
 
 option+=([incident_dir]="" [resume]=false [bundle]=false [recover_timeout]=2m)
 runbook_phases="detect diagnose mitigate recover post_incident"
@@ -433,8 +435,10 @@ recover_symptoms() {
 
 # detect_again: sets answer to true when detect finds nothing wrong.
 detect_again() {
+    local code
     wrong=()
-    detect
+    find_symptoms
+    ! lacks_evidence || is_wrong "$reason"
     answer=false
     [[ ${#wrong[@]} != 0 ]] || answer=true
     blocker=$(join_list "${wrong[@]}")
@@ -567,12 +571,14 @@ run_runbook() {
         print_last_incident
         return
     fi
+    need_rights
     # A workstation sees the cluster only through a node. If none answers, that error is all that can be said.
     ! is_workstation || cx-gossip status --json >/dev/null
     if ${option[resume]}; then
         resume_runbook
     else
-        detect
+        find_symptoms
+        need_evidence
         # detect needs no lock. If there is something to do, the script starts again under the lock, and detects again.
         if ((${#wrong[@]})) && may_change && { ${option[yes]} || can_ask; }; then
             take_lock
@@ -604,5 +610,5 @@ resume_runbook() {
     step_status=()
     resumed=true
     messages_before=$(records "$run_dir" | jq -cs '[.[] | select(.phase == "detect" and .step == "messages" and .status == "ok").detail][0] // empty')
-    detect
+    find_symptoms
 }

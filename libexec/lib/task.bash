@@ -24,6 +24,34 @@ finding() {
     note findings "$@"
 }
 
+# not_checked SUBJECT REASON: a look that has failed is a warning, and never an empty answer.
+not_checked() {
+    finding warning "$1" "could not be checked: $2"
+}
+
+# ask_nodes SUBJECT COMMAND…: prints the answer of a tool with --all. Each node that it has not reached is a warning.
+ask_nodes() {
+    local reason
+    answer "${@:2}" >"$scratch/asked" || return
+    jq -r -f "$lib/jq/silent_nodes.jq" "$scratch/asked" | while read -r _ reason; do not_checked "$1" "$reason"; done
+    cat "$scratch/asked"
+}
+
+# need_readable DIRECTORY…: ends the task if this user can't list one, since it would seem to be empty.
+need_readable() {
+    local directory
+    for directory; do
+        [[ ! -d $directory || (-r $directory && -x $directory) ]] || give_up_step permission "$directory can't be read" "use sudo"
+    done
+}
+
+# need_a_node: ends a task about the nodes if none of them answers.
+need_a_node() {
+    answer cx-node status --all --json >"$scratch/nodes"
+    jq -e 'any(.nodes[]; .error | not)' "$scratch/nodes" >/dev/null ||
+        fail_step "no node answers: $(jq -r '.nodes[0].error.message // "the cluster has none"' "$scratch/nodes")"
+}
+
 # note FILE FIELD…: saves fields for the document in $scratch/FILE, one line for each call. At the end one jq reads all
 # lines, since starting a jq each time is slow.
 note() {

@@ -114,6 +114,22 @@ copy_ends_as() {
     assert_error not_found
 }
 
+@test "a copy of a runbook of 0.6.0, and one of the team, say that nothing is wrong only if they could look" {
+    need_history 66d3e40b
+    git -C "$CX_ROOT" show 66d3e40b:runbooks/high-error-rate | install /dev/stdin copy
+    program asks 'source "$(caxton --library)/runbook.bash"' 'detect() { ! caxton agents show stray &>/dev/null || is_wrong stray; }' run_runbook
+    program reads 'source "$(caxton --library)/runbook.bash"' 'detect() { [[ ! -e stray ]] || is_wrong stray; }' run_runbook
+    runbook nothing_wrong 0 ./copy
+    runbook nothing_wrong 0 ./asks
+
+    local-cluster stop node-1 node >/dev/null
+    run -69 ./copy
+    run -69 ./copy --phase recover
+    run -69 ./asks
+    runbook nothing_wrong 0 ./reads
+    local-cluster start node-1 node >/dev/null
+}
+
 @test "unchanged copies of the procedures of 0.3.0 work; an edited one that does not fit stops at its start" {
     need_release 0.3.0
     local name

@@ -175,6 +175,36 @@ procedure() {
     assert_error config
 }
 
+# without_rights COMMAND…: also root must then obey the modes of files.
+without_rights() {
+    if ((EUID == 0)); then setpriv --inh-caps=-all --bounding-set=-dac_override,-dac_read_search "$@"; else "$@"; fi
+}
+
+@test "every runbook ends with 77 if it may not read the configuration, and so does a task that may not list its directory" {
+    local file words
+    mkdir -m 0 "$BATS_TEST_TMPDIR"/{data,log}
+    for file in compact_database review_error_logs rotate_logs security_audit; do
+        run --separate-stderr without_rights "$CX_ROOT/libexec/tasks/$file"
+        assert_error permission
+    done
+    chmod 700 "$BATS_TEST_TMPDIR"/{data,log}
+    chmod 0 "$CX_CONFIG"
+    for file in "$CX_ROOT"/runbooks/*.md; do
+        words=()
+        if grep -q '^ *run_runbook needs_' "${file%.md}"; then words=(node-1); fi
+        run --separate-stderr without_rights "${file%.md}" "${words[@]}"
+        assert_error permission
+    done
+}
+
+@test "review_error_logs names a log that it can't unpack" {
+    mkdir -p "$BATS_TEST_TMPDIR"/{data,log}
+    touch "$BATS_TEST_TMPDIR/log/node.log"
+    echo damaged >"$BATS_TEST_TMPDIR/log/node.log.1.gz"
+    run --separate-stderr "$CX_ROOT/libexec/tasks/review_error_logs"
+    assert_json '[.findings[] | .severity, (.subject | sub(".*/"; ""))]' '["warning","node.log.1.gz"]'
+}
+
 @test "figures of a node that does not answer: the task says so, and those of before stay as they are" {
     local before
     mkdir -p "$BATS_TEST_TMPDIR"/{data,log/reports}

@@ -58,6 +58,26 @@ teardown() {
     [[ ! -e $BATS_TEST_TMPDIR/incidents ]]
 }
 
+@test "with the node stopped, only a runbook that needs no node says that nothing is wrong, and the tasks name the node" {
+    local words
+    local-cluster stop node-1 node >/dev/null
+    for words in high-error-rate performance-degradation store-down "memory-exhaustion node-1" "disk-full node-1 --threshold 99"; do
+        # shellcheck disable=SC2086 # a command line
+        run --separate-stderr $words
+        assert_error unavailable
+    done
+    runbook found 1 node-failure node-1 --phase detect
+    runbook found 1 service-down shop --phase detect
+    runbook nothing_wrong 0 data-corruption node-1
+    runbook nothing_wrong 0 certificate-expiry node-1
+    runbook nothing_wrong 0 network-partition
+    run --separate-stderr "$CX_ROOT/libexec/tasks/architecture_review"
+    assert_json '[.findings[] | select(.subject == "agents").severity]' '["warning"]'
+    run --separate-stderr "$CX_ROOT/libexec/tasks/security_audit"
+    assert_json '.facts.checks[] | select(.check == "revoked certificates in use").ok' false
+    local-cluster start node-1 node >/dev/null
+}
+
 @test "what a runbook looks at is the daemon's, and what it starts holds no lock of its own" {
     local folder=$BATS_TEST_TMPDIR/own lock
     mkdir -p "$folder"
