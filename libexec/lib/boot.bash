@@ -71,7 +71,8 @@ keep_units_running() {
         xargs -r -d '\n' systemctl show --property=Id,UnitFileState,FragmentPath,TriggeredBy -- | awk -v RS= '
             /UnitFileState=(disabled|linked)/ || (/UnitFileState=static/ && /FragmentPath=.etc/ && !/TriggeredBy=[^\n]/) {
                 sub(/^(.*\n)?Id=/, ""); if ($1 !~ /^(cx-|getty@)/) print $1 }')
-    ((${#units[@]} == 0)) || run_after_boot cx-start-units "$1" 0 systemctl start --no-block -- "${units[@]}"
+    # shellcheck disable=SC2016 # expanded there, where each unit has its own call: see switch_each_unit
+    ((${#units[@]} == 0)) || run_after_boot cx-start-units "$1" 0 sh -c 'for unit; do systemctl start --no-block -- "$unit"; done' sh "${units[@]}"
 }
 
 # cancel_after_boot NAME…: as root.

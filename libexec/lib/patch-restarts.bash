@@ -107,7 +107,7 @@ restart_daemons() {
     [[ -n $names ]] || return 0
     mapfile -t units <<<"$names"
     systemctl reset-failed -- "${units[@]}" 2>/dev/null || true
-    timeout "$step_seconds" systemctl restart -- "${units[@]}" || true # systemd may try again; await_daemons judges the result
+    start_seconds=$step_seconds switch_each_unit restart "${units[@]}" # systemd may try again; await_daemons judges the result
     detail+=${detail:+ }${units[*]}
 }
 

@@ -156,7 +156,7 @@ stop_units() {
     local units=() left
     mapfile -t units < <(list_units "$@")
     ((${#units[@]})) || return 0
-    systemctl stop -- "${units[@]}" 2>/dev/null || true # it warns of triggers
+    switch_each_unit stop "${units[@]}" 2>/dev/null # it warns of triggers
     left=$(systemctl list-units --plain --no-legend --state active,activating,reloading,deactivating -- "${units[@]}" | cut -d ' ' -f 1 | paste -sd ,)
     [[ -z $left ]] || fail_step "these units don't stop: $left. If they write nothing, add --keep $left"
     systemctl reset-failed -- "${units[@]}" 2>/dev/null || true # only a loaded unit can be reset
@@ -166,8 +166,9 @@ stop_units() {
 
 # start_stopped_units WHEN…: those that ran. start_writers tries again what fails here.
 start_stopped_units() {
-    local when
-    for when; do list_units "$when" .was_active; done | xargs -r -d '\n' timeout 15m systemctl start -- 2>/dev/null || true
+    local when units=()
+    mapfile -t units < <(for when; do list_units "$when" .was_active; done)
+    switch_each_unit start "${units[@]}" 2>/dev/null
 }
 
 # start_writers: all that ran. What fails is added to $scratch/missing. Timers come last, and so do cx's daemons, which start

@@ -234,7 +234,7 @@ replace_ufw() {
 # set_up_firewall: a step. It comes before Docker, whose rules nftables.conf would flush.
 set_up_firewall() {
     step_has_work firewall || return 0
-    systemctl restart systemd-{modules-load,sysctl}.service 2>/dev/null || true # a container has neither
+    switch_each_unit restart systemd-{modules-load,sysctl}.service 2>/dev/null # a container has neither
     if is_ufw_of_image; then replace_ufw; else start_firewalls; fi
     note_step_done firewall
 }

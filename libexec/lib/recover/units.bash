@@ -77,7 +77,7 @@ hold_and_stop_units() {
     if is_move; then write_holds "$text" user@.service; fi
     sync -f "$holds"
     systemctl daemon-reload
-    systemctl stop -- "${units[@]}" 2>/dev/null || true # most are not installed yet
+    switch_each_unit stop "${units[@]}" 2>/dev/null # most are not installed yet
 }
 
 # release_units [UNIT…]: without a UNIT, all of them.
@@ -122,7 +122,7 @@ apply_settings() {
     [[ -d /run/systemd/system ]] || return 0
     systemctl daemon-reload
     quietly systemd-tmpfiles --create || true
-    systemctl try-reload-or-restart apparmor.service dbus.service 2>/dev/null || true
+    switch_each_unit try-reload-or-restart apparmor.service dbus.service 2>/dev/null
     systemctl try-restart ssh.service 2>/dev/null || true # for the old host keys; sessions go on
 }
 
@@ -146,7 +146,7 @@ start_restored_units() {
     release_units
     if ! is_service_done "$rest"; then rm -f /run/crond.reboot; fi # cron then runs its lines of @reboot
     systemctl reset-failed -- "${units[@]}" 2>/dev/null || true
-    timeout 15m systemctl start -- "${units[@]}" 2>/dev/null || true # the comparison names what has failed
+    switch_each_unit start "${units[@]}" 2>/dev/null # the comparison names what has failed
     for name in $(list_lingering); do start_user_units "$name"; done
 }
 
