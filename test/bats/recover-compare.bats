@@ -24,7 +24,7 @@ judge() {
         program+="{row: $(jq -Rn --arg row "$old | $new" '$row'), expected: \"$expected\", old: (server | $(as_filter "$old")), new: (server | $(as_filter "$new"))},"
     done <<<"$1"
     jq -nc "def server: $server; ($program empty) | . + {named_data: (.new.named_data // []), machine: {units: \"^(cx-node|networking)[.]\", packages: \"^linux-image\"},
-        in_charge: [\"root\", \"admin\"], excused: [\"smartd.service\"], filled_volumes: [\"/full\"], kept: \"/kept\"}" >cases
+        in_charge: [\"root\", \"admin\"], excused: [\"smartd.service\"], filled_volumes: [\"/full\"], earlier_keys: [\"old of admin\", \"old of ops\"], kept: \"/kept\"}" >cases
     jq -c -f "$lib/recover/compare.jq" cases >verdicts
     run -0 jq -nr --slurpfile cases cases --slurpfile verdicts verdicts '[$cases, $verdicts] | transpose[] | . as [$case, $verdict]
         | ($verdict | if .missing != [] then .missing | map(.what + if .command == "" then "?" else "" end) | join(", ")
@@ -106,6 +106,8 @@ setup() {
 .sudo["ops ALL=ALL"] = "" | . | note
 . | .member["ops in caxton"] = "" | same
 . | (.user.debian, .member["debian in sudo"], .key["abc of debian"]) = "1000" | note
+. | .key["old of admin", "old of ops"] = "" | key old of admin, key old of ops
+.key["old of ops"] = "" | .key["old of ops"] = "" | same
 . | .key["abc of ops"] = "" | note'
 }
 

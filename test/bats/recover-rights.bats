@@ -63,6 +63,71 @@ END
     [[ ! -e host-etc/marker ]]
 }
 
+# with_keys <COMMANDS: in a move, in which ada has the key `own` here, and the old host has `stays` and `removed`. $keys is her file.
+with_keys() {
+    need_host useradd
+    echo '{"pending": [], "move_options": {}}' >recovering
+    mkdir -p {host-etc,kept/old/etc}/ada/.ssh
+    echo own >host-etc/ada/.ssh/authorized_keys
+    printf '%s\n' stays removed >kept/old/etc/ada/.ssh/authorized_keys
+    run -0 --separate-stderr on_host < <(echo 'useradd --no-log-init --no-create-home --home-dir /etc/ada ada
+        chown -R ada /etc/ada; keys=/etc/ada/.ssh/authorized_keys' && cat && echo report_unwritten)
+}
+
+@test "ssh keys are added and taken back whatever the modes and owners of their file and directory, which stay" {
+    with_keys <<'END'
+        for rights in "400 500 ada" "0 0 ada" "444 755 root"; do
+            read -r file directory user <<<"$rights"
+            chown -R "$user" /etc/ada/.ssh; chmod "$file" $keys; chmod "$directory" /etc/ada/.ssh
+            printf '%s\n' stays removed >"$kept/old$keys"
+            merge_old_keys
+            xargs <$keys
+            take_back_keys
+            echo stays >"$kept/old$keys"
+            merge_old_keys
+            echo $(<$keys) $(ls -A /etc/ada/.ssh) $(stat -c %a $keys /etc/ada/.ssh) $(stat -c %U $keys)
+            take_back_keys
+        done
+END
+    assert_output "$(printf 'own stays removed\nown stays authorized_keys %s\n' "400 500 ada" "0 0 ada" "444 755 root")"
+}
+
+@test "ssh keys are not written through a user's link to another's file, and that path is named" {
+    with_keys <<'END'
+        install -D -m 644 /dev/null /etc/closed/authorized_keys
+        ln -sf /etc/closed/authorized_keys $keys
+        merge_old_keys
+        rm -r /etc/ada/.ssh; ln -s /etc/closed /etc/ada/.ssh
+        merge_old_keys
+END
+    assert_json .what "file /etc/ada/.ssh/authorized_keys"
+    [[ ! -s host-etc/closed/authorized_keys ]]
+}
+
+@test "the caller's ~/.ssh stays a link, and gets the old keys behind it" {
+    with_keys <<'END'
+        mv /etc/ada/{.ssh,dotfiles}; ln -s dotfiles /etc/ada/.ssh
+        write_plan {}
+        jq -c .aside "$scratch/fates.json"
+        merge_old_keys
+END
+    assert_output '["/etc/ada/.ssh"]'
+    assert_equal "$(xargs <host-etc/ada/dotfiles/authorized_keys)" "own stays removed"
+}
+
+@test "replaced files on a bind mount of the same disk stay there and are named, and the others are gathered" {
+    need_host findmnt
+    mkdir -p {snap,srv}/.old
+    touch {snap,srv}/.old/a
+    run -0 on_host <<'END'
+        mount --bind snap snap
+        jq -n '{places: [{previous: "\($ENV.PWD)/\("snap", "srv")/.old"}]}' >"$scratch/restore.json"
+        keep_replaced
+END
+    assert_equal "$(find snap srv kept/new -name a | paste -sd " ")" "snap/.old/a kept/new$PWD/srv/a"
+    assert_equal "$(jq -r '.previous[]' recovering)" "$PWD/snap/.old"
+}
+
 # recover_login key|password: the lost host has refused passwords, and this one's image allows them. Prints what is missing.
 recover_login() {
     need_host sshd ssh ssh-keygen useradd

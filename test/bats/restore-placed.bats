@@ -227,6 +227,61 @@ list_kept() {
     assert_equal "$(find new/srv/of-* -type f | sort | xargs)" "new/srv/of-nobody/a new/srv/of-root/a"
 }
 
+@test "a user's link or file in the place of a directory gets another name, and nothing is written through it" {
+    local kind
+    put "$old"/site/{keys,public,notes}/a
+    mkdir new/closed
+    for kind in : as_service; do
+        "$kind"
+        chown -R nobody "$old/site"
+        move
+        rm -r "$new"/site/*
+        ln -s /closed "$new/site/keys"
+        ln -s /nowhere "$new/site/public"
+        echo own >"$new/site/notes"
+        move
+        assert_equal "$(jq -c '.recovery.renamed | sort' restore.json)" "$(jq -nc '["/srv/shop/site/\("keys", "notes", "public").new-host"]')"
+        assert_equal "$(readlink "$new"/site/{keys,public}.new-host | xargs) $(<"$new/site/notes.new-host")" "/closed /nowhere own"
+        rm "$new"/site/*.new-host
+        assert_same
+        assert_equal "$(ls -A new/closed)" ""
+    done
+}
+
+@test "nothing is put aside through a user's link that was put aside before" {
+    put "$old"/{stays,site/gone}
+    move
+    mkdir -p new/{closed,removed/srv/shop}
+    ln -s /closed new/removed/srv/shop/site
+    echo changed >"$new/site/gone"
+    rm "$old/site/gone"
+    move
+    assert_equal "$(ls -A new/closed) $(<"$new/site/gone.new-host")" " changed"
+}
+
+@test "what chattr protects stays and is listed, and all other files come back" {
+    put "$old"/{changed,gone,directory/a,other}
+    move
+    chattr +i "$new"/{changed,gone,directory} || skip "this file system has no such attribute"
+    echo newer | tee "$old"/{changed,directory/a,other} >/dev/null
+    rm "$old/gone"
+    run move
+    chattr -i "$new"/{changed,gone,directory}
+    assert_success
+    assert_equal "$(jq -c '.recovery.locked | sort' restore.json)" '["/srv/shop/changed","/srv/shop/directory/a","/srv/shop/gone"]'
+    assert_equal "$(grep -rl newer "$new")" "$new/other"
+}
+
+@test "a placed list of ssh keys loses a removed key although its mode was changed here" {
+    mkdir "$old/.ssh"
+    printf '%s\n' stays removed >"$old/.ssh/authorized_keys"
+    move
+    chmod 400 "$new/.ssh/authorized_keys"
+    echo stays >"$old/.ssh/authorized_keys"
+    move
+    assert_same
+}
+
 @test "a dry run, a restore into another directory, and one that spares the path remove nothing" {
     put "$old"/{stays,disk/gone}
     move

@@ -145,7 +145,7 @@ static restore_fate decide_shared_path(const restore_facts *facts)
     return RESTORE_FATE_BACK;
 }
 
-restore_fate restore_decide_fate(const restore_facts *facts)
+static restore_fate decide_unlocked_path(const restore_facts *facts)
 {
     const char *path = facts->path;
     const bool is_folder = facts->saved == RESTORE_KIND_FOLDER;
@@ -168,6 +168,15 @@ restore_fate restore_decide_fate(const restore_facts *facts)
     if (facts->here != RESTORE_KIND_NONE && cx_ends_with(path, "/.ssh/authorized_keys"))
         return RESTORE_FATE_ASIDE;
     return facts->is_in_shared ? decide_shared_path(facts) : RESTORE_FATE_BACK;
+}
+
+restore_fate restore_decide_fate(const restore_facts *facts)
+{
+    const restore_fate fate = decide_unlocked_path(facts);
+
+    if (facts->is_locked && fate == RESTORE_FATE_BACK)
+        return RESTORE_FATE_LOCKED;
+    return facts->is_locked && fate == RESTORE_FATE_RIGHTS ? RESTORE_FATE_NONE : fate;
 }
 
 bool restore_is_shared(const char *path)

@@ -10,6 +10,7 @@ typedef enum restore_fate {
     RESTORE_FATE_ASIDE,   /* the old one goes into the directory of old files */
     RESTORE_FATE_UNFIT,   /* the same, and a person must know */
     RESTORE_FATE_TRIED,   /* the same, until a trial has shown that it locks nobody out */
+    RESTORE_FATE_LOCKED,  /* the same, because not even root can change what is here */
     RESTORE_FATE_REMOVED, /* the new one goes, since the old host did without it */
 } restore_fate;
 
@@ -33,6 +34,7 @@ typedef struct restore_facts {
     bool is_packaged;               /* one of the new host has it, */
     bool is_same_in_package;        /* with the same content as the old host's package */
     bool is_mounted;                /* here, by itself */
+    bool is_locked;                 /* chattr protects it here, or a directory above it */
     bool is_placed;                 /* an earlier run of a move has brought the file that is here */
     bool leads_nowhere;             /* the saved link leads to a package's file that is not here */
 

@@ -115,7 +115,7 @@ static bool remove_path(restore_placed *placed, const char *path, const restore_
     if (!is_intact && !(S_ISREG(info.st_mode) && has_digest(folder, name, record)))
         return record->is_tried || removal->put_aside(removal->arg, path, held, err);
     if (unlinkat(folder, name, 0) < 0)
-        return cx_fail_errno(err, "remove %s", live);
+        return removal->put_aside(removal->arg, path, held, err);
     if (is_intact)
         restore_placed_note_unlinked(placed, fd);
     return true;
@@ -197,6 +197,14 @@ bool restore_placed_is_intact(const restore_placed *placed, const char *path,
     CX_AUTO(cx_free) char *stamp = format_stamp(info);
 
     return cx_map_get(placed->unlinked, stamp) != NULL;
+}
+
+bool restore_placed_has_digest(const restore_placed *placed, const char *path)
+{
+    const struct item *item = find_item(placed, path);
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+
+    return item != NULL && has_digest(AT_FDCWD, live, &item->record);
 }
 
 bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,

@@ -29,7 +29,9 @@ bool restore_placed_has(const restore_placed *placed, const char *path);
 /* Whether `info` is of the very file that an earlier run has left at this path. */
 bool restore_placed_is_intact(const restore_placed *placed, const char *path,
                               const struct stat *info);
-/* Whether that file also has the content of this entry. */
+/* Whether the file at this path has the content that an earlier run has left there, whatever its mode and times. Reads it. */
+bool restore_placed_has_digest(const restore_placed *placed, const char *path);
+/* Whether an intact file also has the content of this entry. */
 bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,
                                 const struct stat *info);
 
@@ -43,7 +45,7 @@ void restore_placed_forget(restore_placed *placed, const cx_map *paths);
 
 typedef struct restore_removal {
     bool (*is_spared)(void *arg, const char *path);
-    /* Gets a file that somebody has changed here. `held` leads to it from a descriptor of its directory. */
+    /* Gets a file that somebody has changed here, or that can't be removed. `held` leads to it from a descriptor of its directory. */
     bool (*put_aside)(void *arg, const char *path, const char *held, cx_err *err);
     void *arg;
 } restore_removal;

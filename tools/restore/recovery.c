@@ -13,6 +13,7 @@
 #include "base/io.h"
 #include "fate.h"
 #include "holders.h"
+#include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"
@@ -28,12 +29,13 @@ struct judge {
     cx_packaged old_packages, new_packages;
     cx_map *only, *changed;
     cx_exclude exclude;
-    cx_list shared;  /* of the plan's paths, without their first slash */
-    cx_map *folders; /* of the backup, that are here too */
-    cx_map *known;   /* the backup's entries in those */
+    cx_list shared;         /* of the plan's paths, without their first slash */
+    cx_map *folders;        /* of the backup, that are here too */
+    cx_map *known;          /* the backup's entries in those */
+    cx_list locked_folders; /* here, not even root can change them */
     int64_t files, bytes, aside_files, aside_bytes;
-    json_t *unfit, *tried, *removed;
     restore_holders *holders; /* NULL until a database is to be removed */
+    json_t *unfit, *tried, *removed, *locked, *renamed;
 };
 
 static void free_judge(struct judge *judge)
@@ -52,6 +54,9 @@ static void free_judge(struct judge *judge)
     cx_json_free(&judge->tried);
     cx_json_free(&judge->removed);
     restore_holders_close(&judge->holders);
+    cx_list_free(&judge->locked_folders);
+    cx_json_free(&judge->locked);
+    cx_json_free(&judge->renamed);
 }
 
 /* ---- the plan */
@@ -161,6 +166,14 @@ static char *resolve_link(const char *path, const char *target)
     return cx_packaged_path(text);
 }
 
+static void list_path(json_t *list, const char *path)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+
+    if (json_array_size(list) < LISTED_MAX)
+        json_array_append_new(list, cx_json_text(live));
+}
+
 /* What does not depend on whether the backup has the path. Sets *info if the path is here. */
 static restore_facts gather_facts(const struct judge *judge, const char *path, struct statx *info)
 {
@@ -189,7 +202,9 @@ static restore_facts gather_facts(const struct judge *judge, const char *path, s
         0) {
         facts.here = kind_of(info->stx_mode);
         facts.is_mounted = (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+        facts.is_locked = (info->stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0;
     }
+    facts.is_locked |= cx_source_find_above(&judge->locked_folders, path) != NULL;
     return facts;
 }
 
@@ -216,6 +231,40 @@ static bool leads_to_known(const struct judge *judge, const char *path)
 
 /* ---- what the merge does not do */
 
+/* Gives a path, which `from` leads to, a free name beside it. One that is locked stays, and is listed. */
+static bool rename_in_place(struct judge *judge, const char *path, const char *from, cx_err *err)
+{
+    for (unsigned number = 1;; number++) {
+        CX_AUTO(cx_free)
+        char *suffix = number == 1 ? cx_strdup(".new-host") : cx_format(".new-host-%u", number);
+        CX_AUTO(cx_free) char *to = cx_format("%s%s", from, suffix);
+        CX_AUTO(cx_free) char *named = cx_format("%s%s", path, suffix);
+        struct stat taken;
+
+        if (lstat(to, &taken) == 0)
+            continue;
+        if (rename(from, to) == 0)
+            list_path(judge->renamed, named);
+        else if (errno == EPERM)
+            list_path(judge->locked, path);
+        else
+            return cx_fail_errno(err, "move /%s out of the way", path);
+        return true;
+    }
+}
+
+/* Tells whether the way to a path's place in the plan's directory has only directories. Users' links are kept there, too. */
+static bool has_plain_way(const struct judge *judge, const char *path)
+{
+    CX_AUTO(cx_free) char *above = restore_parent(path);
+    CX_AUTO(cx_fd_close)
+    int top = open(cx_json_text_or_empty(judge->plan, "removed_to"), O_PATH | O_CLOEXEC);
+    CX_AUTO(cx_fd_close)
+    int fd = top < 0 ? -1 : cx_open_beneath(top, above, O_PATH | O_DIRECTORY, 0);
+
+    return fd >= 0 || errno == ENOENT;
+}
+
 /* Moves a path, which `from` leads to, into the plan's directory. On another disk it is deleted, or else gets another name. */
 static bool move_away(struct judge *judge, const char *path, const char *from, bool may_delete,
                       cx_err *err)
@@ -225,19 +274,17 @@ static bool move_away(struct judge *judge, const char *path, const char *from, b
     char *kept = cx_format("%s/%s", cx_json_text_or_empty(judge->plan, "removed_to"), path);
     CX_AUTO(cx_free) char *above = restore_parent(kept);
 
-    if (json_array_size(judge->removed) < LISTED_MAX)
-        json_array_append_new(judge->removed, cx_json_text(live));
+    list_path(judge->removed, path);
     if (judge->spec->is_dry_run)
         return true;
     if (strcmp(kept, live) == 0)
         return cx_fail(err, CX_EXISTS, "%s is in the way", live);
+    if (!has_plain_way(judge, path))
+        return rename_in_place(judge, path, from, err);
     if (!cx_make_folders(above, 0700, NULL, err))
         return false;
-    if (rename(from, kept) == 0 || (errno == EXDEV && may_delete && remove(from) == 0))
-        return true;
-    cx_free(&kept);
-    kept = cx_format("%s.new-host", from);
-    return rename(from, kept) == 0 || cx_fail_errno(err, "move %s out of the way", live);
+    return rename(from, kept) == 0 || (errno == EXDEV && may_delete && remove(from) == 0) ||
+           rename_in_place(judge, path, from, err);
 }
 
 /* Tells whether a path can't be removed, or is a part of a SQLite database that a process has open. */
@@ -261,6 +308,26 @@ static bool remove_path(struct judge *judge, const char *path, cx_err *err)
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
 
     return must_stay(judge, live) || move_away(judge, path, live, true, err);
+}
+
+/* Makes room for an entry of another kind. A user's file or link stays beside it, where that user finds it. */
+static bool clear_way(struct judge *judge, const restore_facts *facts, cx_err *err)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", facts->path);
+    CX_AUTO(cx_free) char *above = restore_parent(live), *held = NULL;
+    CX_AUTO(cx_fd_close) int folder = -1;
+    cx_way way = {.goal = live, .is_for_writing = true};
+
+    if (must_stay(judge, live))
+        return true;
+    if (judge->spec->is_dry_run)
+        return move_away(judge, facts->path, live, false, err);
+    if (!cx_open_way(&way, AT_FDCWD, above, &folder, err))
+        return false;
+    held = cx_beneath_path(folder, restore_name(live));
+    if (way.is_shared && facts->here != RESTORE_KIND_FOLDER)
+        return rename_in_place(judge, facts->path, held, err);
+    return move_away(judge, facts->path, held, facts->is_in_shared && !way.is_shared, err);
 }
 
 static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
@@ -291,31 +358,35 @@ static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
 
 static void count_entry(struct judge *judge, const cx_content_entry *entry, restore_fate fate)
 {
-    json_t *list = fate == RESTORE_FATE_UNFIT   ? judge->unfit
-                   : fate == RESTORE_FATE_TRIED ? judge->tried
-                                                : NULL;
+    json_t *list = fate == RESTORE_FATE_UNFIT    ? judge->unfit
+                   : fate == RESTORE_FATE_TRIED  ? judge->tried
+                   : fate == RESTORE_FATE_LOCKED ? judge->locked
+                                                 : NULL;
     const int64_t bytes = entry->is_sparse ? 0 : entry->size;
 
     if (entry->kind == CX_TAR_FOLDER || fate == RESTORE_FATE_NONE || fate == RESTORE_FATE_RIGHTS)
         return;
     *(fate == RESTORE_FATE_BACK ? &judge->files : &judge->aside_files) += 1;
     *(fate == RESTORE_FATE_BACK ? &judge->bytes : &judge->aside_bytes) += bytes;
-    if (list != NULL && json_array_size(list) < LISTED_MAX) {
-        CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
-
-        json_array_append_new(list, cx_json_text(path));
-    }
+    if (list != NULL)
+        list_path(list, entry->path);
 }
 
-/* A link to a directory is followed. */
+/* A link to a directory is followed, unless another user than root can change it. */
 static bool is_in_the_way(const restore_facts *facts)
 {
     CX_AUTO(cx_free) char *live = cx_format("/%s", facts->path);
+    CX_AUTO(cx_fd_close) int fd = -1;
     struct stat info;
+    cx_err ignored;
 
     if (facts->saved != RESTORE_KIND_FOLDER)
         return facts->here == RESTORE_KIND_FOLDER;
-    return facts->here != RESTORE_KIND_NONE && (stat(live, &info) < 0 || !S_ISDIR(info.st_mode));
+    if (facts->here != RESTORE_KIND_LINK)
+        return facts->here == RESTORE_KIND_FILE;
+    return stat(live, &info) < 0 || !S_ISDIR(info.st_mode) ||
+           (geteuid() == 0 && !cx_open_way(&(cx_way){.goal = live, .is_for_writing = true},
+                                           AT_FDCWD, live, &fd, &ignored));
 }
 
 /* Keys that somebody has added on this host must stay, so a changed list of keys counts as the host's own. */
@@ -325,7 +396,8 @@ static bool counts_as_placed(const restore_placed *placed, const char *path)
     struct stat info;
 
     if (cx_ends_with(path, "/.ssh/authorized_keys") && lstat(live, &info) == 0)
-        return restore_placed_is_intact(placed, path, &info);
+        return restore_placed_is_intact(placed, path, &info) ||
+               (S_ISREG(info.st_mode) && restore_placed_has_digest(placed, path));
     return restore_placed_has(placed, path);
 }
 
@@ -353,18 +425,21 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
         restore_placed_add(judge->placed, entry, fate == RESTORE_FATE_TRIED);
     if (cx_map_get(judge->folders, above) != NULL)
         cx_map_put(judge->known, entry->path, judge);
+    if (facts.is_locked && facts.here == RESTORE_KIND_FOLDER &&
+        cx_source_find_above(&judge->locked_folders, entry->path) == NULL)
+        cx_list_add(&judge->locked_folders, entry->path);
     if (facts.saved == RESTORE_KIND_FOLDER && facts.here == RESTORE_KIND_FOLDER)
         cx_map_put(judge->folders, entry->path, judge);
     *is_taken = judge->spec->is_in_place
                     ? fate == RESTORE_FATE_BACK
                     : fate == RESTORE_FATE_ASIDE || fate == RESTORE_FATE_UNFIT ||
-                          fate == RESTORE_FATE_TRIED;
+                          fate == RESTORE_FATE_TRIED || fate == RESTORE_FATE_LOCKED;
     if (!judge->spec->is_in_place)
         return true;
     if (fate == RESTORE_FATE_RIGHTS && entry->listed != NULL)
         return give_rights(judge, entry->listed, &info, err);
-    return !*is_taken || !facts.is_in_shared || !is_in_the_way(&facts) ||
-           remove_path(judge, entry->path, err);
+    return !*is_taken || !is_below_any(json_object_get(judge->plan, "paths"), entry->path) ||
+           !is_in_the_way(&facts) || clear_way(judge, &facts, err);
 }
 
 /* ---- what only the new host has */
@@ -460,7 +535,9 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
                           .known = cx_map_open(),
                           .unfit = json_array(),
                           .tried = json_array(),
-                          .removed = json_array()};
+                          .removed = json_array(),
+                          .locked = json_array(),
+                          .renamed = json_array()};
 
     if (!read_plan(&judge, &recovery->spared, err))
         return cx_wrap(err, "--recovery");
@@ -485,11 +562,11 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
             cx_map_put(recovery->exceptions, entry->path, recovery);
     }
     recovery->by_number = json_incref(json_object_get(judge.host, "by_number"));
-    recovery->fates =
-        json_pack("{s:I, s:I, s:I, s:I, s:O, s:O, s:O}", "files", (json_int_t)judge.files, "bytes",
-                  (json_int_t)judge.bytes, "aside_files", (json_int_t)judge.aside_files,
-                  "aside_bytes", (json_int_t)judge.aside_bytes, "unfit", judge.unfit, "tried",
-                  judge.tried, "removed", judge.removed);
+    recovery->fates = json_pack(
+        "{s:I, s:I, s:I, s:I, s:O, s:O, s:O, s:O, s:O}", "files", (json_int_t)judge.files, "bytes",
+        (json_int_t)judge.bytes, "aside_files", (json_int_t)judge.aside_files, "aside_bytes",
+        (json_int_t)judge.aside_bytes, "unfit", judge.unfit, "tried", judge.tried, "removed",
+        judge.removed, "locked", judge.locked, "renamed", judge.renamed);
     return remove_new_paths(&judge, err) &&
            (!recovery->notes_placed || restore_placed_save(&recovery->placed, false, err));
 }

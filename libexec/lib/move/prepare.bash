@@ -118,6 +118,14 @@ fetch_files_of() {
     if $is_failed; then lack_service "$1"; fi
 }
 
+# has_plain_paths NAME: no link is on the way to that service's files. The restore of the rest puts a user's link aside.
+has_plain_paths() {
+    local path
+    while IFS= read -r path; do
+        [[ $(realpath -m -- "${path%/*}/") == "$(realpath -ms -- "${path%/*}/")" ]] || return 1
+    done < <(described "$1" '.backup.paths[]? | rtrimstr("/")')
+}
+
 # fetch_host FUNCTION: the packages and files. A service's files need its packages, and may be below a mount that comes with the
 # rest's files. Where an earlier run has seen to both, FUNCTION fetches each service beside the rest.
 fetch_host() {
@@ -126,7 +134,9 @@ fetch_host() {
     run_step host hold_units
     run_step host install_packages
     if is_step_done "all packages" && ! is_dry_run; then
-        for name in "${services[@]}"; do start_beside "files-$name" "$1" "$name"; done
+        for name in "${services[@]}"; do
+            if has_plain_paths "$name"; then start_beside "files-$name" "$1" "$name"; fi
+        done
     fi
     for name in put_files_back restore_mounts restore_login set_up_firewall fetch_images; do
         run_step host "$name"
@@ -210,6 +220,7 @@ prepare_move() {
     fetch_host fetch_files_of
     run_step host try_dumps
     report_refusals
+    report_unwritten
     is_dry_run || note_old_address
     end_run 'done'
     add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"

@@ -6,6 +6,7 @@
 #   excused     units of the lost host that run here under another name, or that this hardware has no use for
 #   named_data  directories whose names have the lost host's name
 #   filled_volumes  the directories of the lost host's volumes that have files here
+#   earlier_keys  the ssh keys that the old host of a move had at its earlier steps
 #   kept        the directory with the old files that are not in their place
 #
 # The output: missing, [{what, reason, command}]: what the lost host served and this one does not, and what lets more people in.
@@ -173,8 +174,11 @@ def judge_login($host):
     end;
 
 def judge_key($host):
-    (.name | split(" of ")[1]) as $user
-    | if .is and $host.old.user[$user] == null then detail
+    (.name | split(" of ")) as [$key, $user]
+    | if .is and (.name | IN($host.earlier_keys[]?)) then
+          lack("this ssh key was removed on the lost host, and still lets the account in here";
+               "once you can log in without it, remove the key that ends with \($key) from ~\($user)/.ssh/authorized_keys")
+      elif .is and $host.old.user[$user] == null then detail
       elif .is or $host.new.user[$user] == null or ($user | IN($host.in_charge[])) then note
       else lack("this ssh key let the account in on the lost host"; "take it from that account's .ssh/authorized_keys below \($host.kept)/old") end;
 

@@ -23,7 +23,7 @@ if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 export -n rest_mode=none
 export -n kept="" facts="" # facts: host.json, or its draft
 
-for file in machine places name numbers accounts packages choices mounts login units containers compare; do
+for file in machine places keys name numbers accounts packages choices mounts login units containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done
@@ -174,6 +174,7 @@ finish_host() {
     fi
     if [[ -s $kept/tried ]]; then restore_login; fi # a service's directories may have such files
     report_refusals
+    report_unwritten
 }
 
 # reopen_changed_steps: the old host goes on after the first step of a move.
@@ -185,6 +186,7 @@ reopen_changed_steps() {
         (select(differs(.packages, .inventory.debconf)) | "all packages"),
         (select(differs(.images)) | "images"),
         (select(differs(.inventory | .CA, .file, .enabled, .masked)) | "choices")' "$kept/host.json" "$facts")
+    note_earlier_keys
     is_disk_back / || take_back_keys
 }
 

@@ -103,9 +103,9 @@ write_plan() {
     mapfile -t -O "${#unready[@]}" unready < <(list_filled_mounts)
     if puts_rest_back; then is_back=true; fi
     if $is_back && is_other_release; then is_other=true; fi
-    jq -c --arg kept "$kept" --argjson is_back "$is_back" --argjson is_other "$is_other" --arg facts "$facts" \
+    jq -c --arg kept "$kept" --argjson is_back "$is_back" --argjson is_other "$is_other" --arg facts "$facts" --arg login "$(find_linked_login)" \
         --argjson disks "$(list_disks | jq -Rcn '[inputs]')" --argjson unready "$(jq -nc '$ARGS.positional' --args "${unready[@]}")" "${@:2}" '
-        {paths: ["/"], removed_to: "\($kept)/new", aside: .sources_aside}
+        {paths: ["/"], removed_to: "\($kept)/new", aside: (.sources_aside + [$login | select(. != "")])}
         + (if $is_back then {old_dpkg: "\($kept)/work/var/lib/dpkg", host: $facts, is_other_release: $is_other, installed} else {} end)
         + ('"$1"')' "$recovering" >"$scratch/fates.json"
 }
@@ -138,17 +138,19 @@ put_aside() {
     sync "$kept"/{unfit,tried}
 }
 
-# keep_replaced: gathers what the last restore has replaced. What is on another disk stays there, and the result names it.
+# gather_replaced DIRECTORY: moves its files to $kept/new. A hard link needs the same mount, and a bind mount has only the same device.
+gather_replaced() {
+    local target=$kept/new${1%/*}
+    [[ $(realpath -m -- "$target") == "$(realpath -- "$kept/new")${1%/*}" ]] || return 1 # users' links are kept there, too
+    [[ $(findmnt --noheadings --output ID --target "$1") == "$(findmnt --noheadings --output ID --target "$kept")" ]] || return 1
+    mkdir -p "$target" && cp -al --remove-destination -T "$1" "$target" && rm -rf "$1"
+}
+
+# keep_replaced: gathers what the last restore has replaced. What is on another mount stays there, and the result names it.
 keep_replaced() {
     local path
     while IFS= read -r path; do
-        if [[ $(stat -c %d "$path") == "$(stat -c %d "$kept")" ]]; then
-            mkdir -p "$kept/new${path%/*}"
-            cp -al --remove-destination -T "$path" "$kept/new${path%/*}"
-            rm -rf "$path"
-        else
-            note_previous_path "$path"
-        fi
+        if ! gather_replaced "$path" 2>/dev/null; then note_previous_path "$path"; fi
     done < <(jq -r '.places[].previous | strings' "$scratch/restore.json")
 }
 
@@ -159,6 +161,7 @@ restore_disk() {
     put_aside --with-rights || fail_step "$(<"$scratch/reason")"
     restore_chosen --component files --recovery "$scratch/fates.json" --target / --with-rights || fail_step "$(<"$scratch/reason")"
     keep_replaced
+    note_obstacles
     report_losses "service $rest"
     merge_old_files
     note_disk_back "$1"
@@ -179,7 +182,39 @@ restore_service_files() {
         put_aside "${rights[@]}" || return
         add_note "Files of the old machine, such as those of its disks and network, are in $kept/old."
     fi
-    restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" "${rights[@]}" && merge_old_files
+    restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" "${rights[@]}" && note_obstacles &&
+        merge_old_files
+}
+
+# ---- what could not go in its place
+
+# note_obstacles: after a restore in place.
+note_obstacles() {
+    local path
+    jq -r '.recovery.renamed[]' "$scratch/restore.json" | while IFS= read -r path; do
+        add_note "What this host had at ${path%.new-host*} was in the way, and is now $path."
+    done
+    jq -j '.recovery.locked[] + "\u0000"' "$scratch/restore.json" | while IFS= read -rd '' path; do
+        if [[ -f $kept/old$path && ! -L $kept/old$path ]] && as_owner "$path" timeout 1m cmp -s - "$path" <"$kept/old$path"; then continue; fi
+        note_unwritten "$path"
+    done
+}
+
+# note_unwritten PATH: it must not keep the other files from coming back.
+note_unwritten() {
+    make_kept
+    printf '%s\0' "$1" >>"$kept/work/unwritten"
+}
+
+# report_unwritten: names each such path once.
+report_unwritten() {
+    local path
+    [[ -e $kept/work/unwritten ]] && ! is_dry_run || return 0
+    while IFS= read -rd '' path; do
+        add_missing "file $path" "it can't be changed here, so it is not as on the lost host" \
+            "see why with sudo lsattr -d ${path@Q} and the same for its directory. If the lost host had the file, it is below $kept/old"
+    done < <(sort -zu "$kept/work/unwritten")
+    rm "$kept/work/unwritten"
 }
 
 # ---- files that both hosts have a part of
@@ -191,30 +226,8 @@ add_lines() {
         printf "%s\n" "$lines" >>"$1"' add_lines "$1"
 }
 
-# note_added_keys FILE: remembers the keys that only the old host has there.
-note_added_keys() {
-    mkdir -p "$kept/work/added-keys${1%/*}"
-    grep -vFx -f <(as_owner "${1%/*}" cat "$1") "$kept/old$1" >>"$kept/work/added-keys$1" || true
-}
-
-# take_back_keys: a key may have been removed on the old host since. The next merge adds the others again.
-take_back_keys() {
-    local path
-    while IFS= read -rd '' path; do
-        rm -f "$kept/old/$path"
-        as_owner "/${path%/*}" bash -c '[[ -f $1 ]] || exit 0
-            cp -p "$1" "$1.new" && { grep -vFx -f - "$1" >"$1.new" || (($? == 1)); } && mv "$1.new" "$1"' take_back "/$path" <"$kept/work/added-keys/$path"
-        rm "$kept/work/added-keys/$path"
-    done < <(find "$kept/work/added-keys" -type f -printf '%P\0' 2>/dev/null)
-}
-
 merge_old_files() {
-    local path
     [[ -d $kept/old ]] && ! ${option[data_only]} || return 0 # an intruder's key may be among them
-    while IFS= read -rd '' path; do
-        [[ -f /$path ]] || continue
-        if is_move; then note_added_keys "/$path"; fi
-        add_lines "/$path" <"$kept/old/$path"
-    done < <(find "$kept/old" -type f -path '*/.ssh/authorized_keys' -printf '%P\0' 2>/dev/null) # a move's other restores write there
+    merge_old_keys
     merge_old_hosts
 }
