@@ -23,9 +23,10 @@ find_person() {
 }
 
 # give_certificate: issues a certificate with the role $new_role, into ~/.config/caxton, beside a config.yaml for
-# workstations. If that folder has a certificate of another CA, the folder is renamed.
+# workstations. If that folder has a certificate of another CA, the folder is renamed. The CA notes where an owner's
+# key stays, so that a recovery or a move of this host revokes it.
 give_certificate() {
-    local home name ca old
+    local home name ca old kept_on=()
     find_person
     if is_planned; then
         detail=$own_folder
@@ -46,7 +47,8 @@ give_certificate() {
         as_owner "$home" mv -T "$own_folder" "$old"
         say "$own_folder had the certificate of another cluster: it is now $old; to use that cluster, set CX_CERT_DIR=$old"
     fi
-    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" --output "$scratch/person" --json >"$scratch/issued"
+    [[ $new_role != owner ]] || kept_on=(--kept-on "$(cx-config get node_id --raw)")
+    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" "${kept_on[@]}" --output "$scratch/person" --json >"$scratch/issued"
     own_role=$new_role
     place_certificate
     detail=$(jq -c --arg folder "$own_folder" '{changed: true, folder: $folder, uri, not_after}' "$scratch/issued")

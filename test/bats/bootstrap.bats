@@ -255,6 +255,32 @@ automated() {
     kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
 }
 
+# assert_owner_is_found: a recovery of node-1 would revoke the certificate of the bootstrap, but not eve's, and that of node-2 none.
+assert_owner_is_found() {
+    cx-ca issue --operator eve --role owner --output "$root/eve"
+    # shellcheck disable=SC2016 # jq has its own variables
+    run -0 jq -c -L "$CX_ROOT/libexec/lib/recover" 'include "owners"; .certificates | [left_on("node-1", "node-2") | map(.serial)]' \
+        <(cx-ca list --all --json)
+    assert_output "$(cx-ca show "$HOME/.config/caxton/operator.crt" --json | jq -c '[[.items[0].serial], []]')"
+}
+
+@test "bootstrap: the CA's records show which owner's certificate stays on this host" {
+    export CX_CONFIG=$root/config.yaml
+    automated "$(free_loopback)"
+    assert_owner_is_found
+    assert_equal "$(cx-ca list --json | jq -r '.certificates[] | select(.owner and .name != "eve").how')" "kept on node-1"
+}
+
+@test "bootstrap: the records of 0.6.0 show that, too" {
+    local old
+    need_release 0.6.0
+    old=$(build_release 0.6.0 all)
+    export CX_CONFIG=$root/config.yaml
+    CX_BUILD=$old/build PATH=$old/libexec:$old/build:$PATH automated "$(free_loopback)"
+    assert_equal "$(cx-ca list --json | jq -r '.certificates[] | select(.owner).how')" issued
+    assert_owner_is_found
+}
+
 @test "bootstrap: --reconfigure changes the keys that differ and no other line; a wrong value changes nothing" {
     local address before
     address=$(free_loopback)

@@ -52,6 +52,30 @@ revoke_eve() {
     assert_equal "$(<srv/shop-1/rows)" changed
 }
 
+@test "an owner's certificate that stayed on the lost host ends with its renewed copies, and each other owner has a command that ends it" {
+    local command
+    make_cluster 1
+    on old/node-1 cx-ca issue --operator ada --role owner --output old/node-1/ada/.config/caxton >/dev/null
+    on old/node-1 cx-ca issue --operator eve --role owner --output eve >/dev/null
+    cp -r old/node-1/ada/.config/caxton copy
+    cx-ca renew --force --config /dev/null --cert copy/operator.crt --key copy/operator.key --url "https://$CX_NETWORK.11:8443"
+    make_kit
+    back_up old/node-1
+    lose old/node-1
+
+    run -0 --separate-stderr recover_on new/node-1 21
+    assert_result '[[.revoked_owners[].name], ([.other_owners[].name] | sort), (.old_disk | contains("erased"))]' \
+        "$(jq -nc --arg me "$(id -un)" '[["ada"], (["eve", $me] | sort), true]')"
+    command=$(jq -r '.other_owners[] | select(.name == "eve").command' <<<"${lines[-1]}")
+    run -0 jq -r --argjson dry false -f "$CX_ROOT/libexec/lib/recover/page.jq" <<<"${lines[-1]}"
+    assert_output --partial "$command"
+    assert_output --partial workstation
+    assert_refused copy new/node-1
+    ask_as eve new/node-1
+    on new/node-1 bash -c "${command//sudo /}"
+    assert_refused eve new/node-1
+}
+
 # bats test_tags=long
 @test "a host does no work until a service that lacks a package is given up, whose backups then stay" {
     local id

@@ -95,10 +95,10 @@ hand_over() {
     finish="sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")"
     for step in pin_backups write_config keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts \
         restore_login set_up_firewall fetch_images fetch_service_files await_node load_databases claim_name restore_all_services \
-        start_host_units restore_ca revoke_lost_node revoke_lost_owners certify_node make_owner join_group trust_ca restore_files \
+        start_host_units restore_ca revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca restore_files \
         restore_data serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings notify_hosts \
         renew_majority take_settings replace_storage_key compare_with_lost_host release_work make_backup_keys set_up_timers \
-        verify_cluster_health start_backups end_silence; do
+        verify_cluster_health revoke_lost_owners start_backups end_silence; do
         kill_at "$step" node-2 "$finish"
     done
 

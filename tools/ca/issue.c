@@ -1,11 +1,13 @@
 /* issue: a certificate with its key for a node, an operator or a service, written to a folder.
  * The order is: the key, the record, the CA's files, the certificate. So until the last step the
  * old certificate (or none) is there, and the key always belongs to the certificate. */
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/text.h"
 #include "base/time.h"
 #include "closed_ports.h"
 #include "commands.h"
@@ -25,6 +27,7 @@ struct issue_options {
     int64_t validity_ms;
     const char *key_type;
     const char *output;
+    const char *kept_on;
     bool force;
     bool new_key;
 };
@@ -41,6 +44,9 @@ static const cx_option options[] = {
     {"output", CX_TEXT(struct issue_options, output), "DIR", NULL,
      "directory for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem; an operator "
      "also gets a config.yaml, and a sender a config.json"},
+    {"kept-on", CX_TEXT(struct issue_options, kept_on), "HOST", NULL,
+     "record that the key stays on this node's host: its recovery or its move revokes an owner's "
+     "certificate. Default: this host, for an owner's ~/.config/caxton"},
     {"force", CX_FLAG(struct issue_options, force), NULL, NULL,
      "replace the certificate even if it is valid or belongs to somebody else"},
     {"new-key", CX_FLAG(struct issue_options, new_key), NULL, NULL,
@@ -135,12 +141,30 @@ static bool needs_new_key(const ca_leaf_request *leaf_request, X509 *current)
            !(cx_cert_identity(current, &identity, &unused) && identity.is_owner);
 }
 
+/* Returns the `how` of the record. A directory that is made for handing over has another name than a person's own. Caller owns. */
+static char *describe_origin(const cx_run *run, const struct issue_options *option,
+                             const cx_identity *identity)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_free) char *folder = realpath(option->output, NULL);
+    cx_err unused;
+
+    if (option->kept_on != NULL)
+        return cx_format(CA_HOW_KEPT_ON "%s", option->kept_on);
+    if (identity->is_owner && cx_ends_with(folder ?: "", "/.config/caxton") &&
+        cx_config_load(run->config_path, false, &config, &unused) &&
+        strcmp(config->cluster, identity->cluster) == 0)
+        return cx_format(CA_HOW_KEPT_ON "%s", config->node_id);
+    return cx_strdup("issued");
+}
+
 static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_store *store,
                          ca_leaf_request *leaf_request, ca_leaf_files *files, X509 **cert,
                          json_t *revoked, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *current = NULL;
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
+    CX_AUTO(cx_free) char *how = describe_origin(run, option, &leaf_request->identity);
     bool matches = false, is_new;
     cx_key_type type;
 
@@ -163,7 +187,7 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
                ca_leaf_publish(store, files, NULL, changed, err);
     }
     *changed = true;
-    return ca_leaf_make(store, key, leaf_request, "issued", option->force, cert, &is_new, err) &&
+    return ca_leaf_make(store, key, leaf_request, how, option->force, cert, &is_new, err) &&
            ca_withdraw_higher_roles(store, &leaf_request->identity, revoked, err) &&
            ca_leaf_publish(store, files, *cert, changed, err);
 }
@@ -248,7 +272,8 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
     }
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");
-    if (!ca_leaf_request_make(&option->subject, &option->sans, option->validity_ms, &leaf_request,
+    if ((option->kept_on != NULL && !cx_check_id("--kept-on", option->kept_on, err)) ||
+        !ca_leaf_request_make(&option->subject, &option->sans, option->validity_ms, &leaf_request,
                               err) ||
         (leaf_request.identity.is_owner && !check_output_of_owner(run, option->output, err)))
         return false;

@@ -155,10 +155,9 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
     if (option->kept_on != NULL && !cx_check_id("--kept-on", option->kept_on, err))
         return false;
 
-    /* "kept on NODE" is a stored value, by which a recovery finds the owners to revoke. */
     CX_AUTO(cx_free)
-    char *how =
-        option->kept_on != NULL ? cx_format("kept on %s", option->kept_on) : cx_strdup("signed");
+    char *how = option->kept_on != NULL ? cx_format(CA_HOW_KEPT_ON "%s", option->kept_on)
+                                        : cx_strdup("signed");
 
     if (!cx_read_file(path, CX_CSR_BYTES_MAX, &request, err) ||
         !cx_csr_parse(cx_buffer_bytes(&request), path, &key, name, err))

@@ -92,6 +92,8 @@ CX_MUST_CHECK bool ca_store_recorded_ca(ca_store *store, const char *cluster, X5
 
 /* The `how` of a certificate that a node uses and the records lacked. */
 #define CA_HOW_FOUND "found"
+/* With a node's name: a stored value of `how`, by which a recovery or a move finds the owners to revoke. */
+#define CA_HOW_KEPT_ON "kept on "
 
 /* Records a certificate before anybody gets it. how: "issued", "signed", "renewed", "token".
  * token_id: the token that is spent on it, in the same transaction (TOKEN_USED when it can't be any

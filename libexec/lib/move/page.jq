@@ -1,4 +1,5 @@
 # The result of a command of `caxton move`, for a person at the terminal.
+include "owners" {search: "../recover"};
 def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?") | gsub("lost host"; "old host"); # the texts of a recovery may come from a backup
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 
@@ -30,11 +31,12 @@ else "", (
         (.previous | select(length > 0) | "What this server had there before is in:", "  \(.[] | plain)"),
         (.notes[] | plain),
         (.owner_certificate | strings | "Your owner's certificate is in \(.): that is root on all hosts."),
+        (describe_owners | plain),
         missing("Still missing:"),
         (select(.open_ports | length > 0) | "Open ports of cx: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
         (select(.changed) | "Its first backups and a drill are under way: until they end, `sudo caxton status` says that it is not recoverable."),
         "Delete the kit and its passphrase here. Keep a copy elsewhere: to restore from an earlier backup, you need it as --kit FILE.",
-        "Keep the old server for some days, and then erase it.",
+        (.old_disk | strings), "Erase the old server as soon as you know that nothing is missing here.",
         "", behind("These have stayed behind, on the old server:"),
         (select(.vpn != []) | "Both machines now have the keys of \(.vpn | map(plain) | join(", ")). Stop that on the old one."),
         "Now point \(if .names == [] then "the old server's names" else "these names" end) at \(.addresses | join(" and "))\(if .names == [] then "." else ":" end)",

@@ -6,6 +6,7 @@ step_titles+=(
     [keep_facts]="note what the old host has"
     [take_name]="take the old host's name"
     [revoke_lost_node]="revoke the old node's certificates"
+    [find_lost_owners]="find the owners' certificates of the old host"
     [revoke_lost_owners]="revoke the owners' certificates of the old host"
     [compare_with_lost_host]="compare this host with the old one"
     [save_preparation]="choose the backups"
@@ -42,6 +43,6 @@ print_move_result() {
 
 # add_advice: adds to the result on stdin what a person must do or know after a move.
 add_advice() {
-    add_addresses | jq -c --slurpfile old "$facts" --arg vpn "$vpn_units" '. + {stays_behind: ($old[0].stays_behind // []),
+    add_addresses | add_owners | jq -c --slurpfile old "$facts" --arg vpn "$vpn_units" '. + {stays_behind: ($old[0].stays_behind // []),
         vpn: [$old[0].inventory.unit | to_entries[] | select((.key | test($vpn)) and (.key != "openvpn.service")).key]}'
 }

@@ -59,7 +59,7 @@ plan_host() {
 restore_node() {
     local name
     [[ $lost == host ]] || run_step ca restore_ca
-    for name in revoke_lost_node revoke_lost_owners certify_node make_owner join_group trust_ca restore_files restore_data; do
+    for name in revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca restore_files restore_data; do
         run_step node "$name"
     done
     ! ${option[rehearse]} || run_step ca unlock_ca
@@ -77,6 +77,7 @@ resume_work() {
         run_step finish "$name"
     done
     run_step finish verify_cluster_health "" verify_unless_held
+    run_step finish revoke_lost_owners
     run_step finish start_backups
 }
 

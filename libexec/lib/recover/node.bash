@@ -91,19 +91,6 @@ revoke_lost_node() {
     note_step_done revocation
 }
 
-# revoke_lost_owners: those that make_owner has left on the lost host. The reason covers their renewals, which have the same key.
-revoke_lost_owners() {
-    local serial serials
-    step_has_work owners || return 0
-    serials=$(at_ca cx-ca list --all --json |
-        jq -r --arg how "kept on ${option[node_id]}" '.certificates[] | select(.how == $how and .reason != "key_compromise").serial')
-    for serial in $serials; do
-        with_ca_key cx-ca revoke --serial "$serial" --reason key_compromise --json >/dev/null 2>&1 || fail_step "$(<"$scratch/reason")"
-    done
-    detail=$(jq -nc --arg serials "$serials" '{revoked: ($serials | split("\n"))}')
-    note_step_done owners
-}
-
 # certify_node: the key is new, and never leaves this host.
 certify_node() {
     local host directory more=()
@@ -260,28 +247,33 @@ adopt_settings() {
         add_missing settings "the storage has no valid version of them that the kit opens" "sudo caxton config apply DIRECTORY && $recover_line"
 }
 
+# send_revocations NODE,…: each node that does not take the CA's list is missing, and is in $scratch/unreached.
+send_revocations() {
+    local result status=0
+    result=$(with_ca_key caxton security distribute-crl --nodes "$1") || status=$?
+    [[ $status == [01] && -n $result ]] || fail_step "$(<"$scratch/reason")"
+    jq -c --arg command "$recover_line" '.nodes[] | select(.ok | not) | {what: "revocations on \(.node_id)", reason, $command}' \
+        <<<"$result" >"$scratch/unreached"
+    result=$(grep -vFx -f "$scratch/missing" "$scratch/unreached") || return 0 # an earlier step may have named them
+    echo "$result" >>"$scratch/missing"
+}
+
 # notify_hosts: the living hosts refuse the lost node's certificates at once, and learn where the CA is.
 notify_hosts() {
-    local result name status=0
     step_has_work revocations || return 0
     if [[ $lost == cluster ]]; then
         outcome=skipped
         return
     fi
-    result=$(with_ca_key caxton security distribute-crl --nodes "$(living_names | paste -sd,)") || status=$?
-    [[ $status == [01] && -n $result ]] || fail_step "$(<"$scratch/reason")"
-    while IFS=$'\t' read -r name result; do
-        add_missing "revocations on $name" "$result" "$recover_line"
-    done < <(jq -r '.nodes[] | select(.ok | not) | [.node_id, .reason] | @tsv' <<<"$result")
+    send_revocations "$(living_names | paste -sd,)"
     if [[ $lost == ca ]]; then
         CX_CERT_DIR=$own_folder announce_ca
         # A host that is down finds the CA by itself, or is among the lost ones.
         jq -c '.nodes[] | select((.ok or .down) | not)
             | {what: "the address of the CA on \(.node_id)", reason, command: "on \(.node_id): \(.command)"}' <<<"$detail" >"$scratch/untold"
         cat "$scratch/untold" >>"$scratch/missing"
-        [[ ! -s $scratch/untold ]] || status=1
     fi
-    if ((status != 1)); then note_step_done revocations; fi
+    if [[ ! -s $scratch/unreached && ! -s $scratch/untold ]]; then note_step_done revocations; fi
 }
 
 # as_known_owner COMMAND…: changes the settings. The CA countersigns only for an owner that it knows, so not for that of the kit.

@@ -1,4 +1,5 @@
 # The result of `caxton recover`, for a person at the terminal. $dry: it was a dry run.
+include "owners" {search: "./"};
 def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?"); # names and reasons may come from a backup
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 def time: "\(.[:19] | sub("T"; " ")) UTC";
@@ -33,11 +34,13 @@ def commands:
     "To get all of it:", (commands | "    \(plain)")),
 (select(.checks | length > 0) | "Checks:"),
 (.checks[]? | "  \(.service) \(.name): \(.status)" | plain),
-(.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is lost and recovered."),
+(.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is recovered or moved."),
+(describe_owners | plain),
 (select(.open_ports | length > 0) | "Open ports: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
 (select(.addresses and .changed and (.held | not)) | "", "What is left to you:",
     "- Unless this host has the old address, point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
-    "- Keep the old server off, or erase it: it would run your cron lines twice.",
+    "- Keep the old server off: it would run your cron lines twice.",
+    (.old_disk | strings | "- \(.)"),
     (select(.missing == []) | "- Delete the kit and any file with its passphrase here. Keep a copy elsewhere: to restore from an earlier backup, you need it as --kit FILE.",
         "- Run `sudo caxton status`. It is green when the first backups and a drill, which are under way, have ended.")),
 (select(.missing != []) | "", "Still missing:"),

@@ -32,6 +32,7 @@
 #   installed          [start, end] of the installation of the packages
 #   sources_aside      the old sources of apt and of the time that are not restored in their place
 #   refused, told      {PATH: reason} for settings that would lock the caller out, and the paths that a result has shown
+#   lost_owners        [{name, serial}] of the owners' certificates that cx had left on the lost host
 #   previous, notes    for the result
 #   move_options       of the first step of a move, which has prepared this host
 #   code, awaits_claim   of its last step: the hand-over's code; nothing is stored yet, so the old host may still take the move back
@@ -189,6 +190,9 @@ note_default_file_back() { set_entry_done elsewhere/etc/default/cx; }
 needs_new_epoch() { is_entry_pending epoch; }
 note_epoch_needed() { set_entry_pending epoch; }
 note_epoch_settled() { set_entry_done epoch; }
+
+are_lost_owners_known() { ask_progress .lost_owners; }
+note_lost_owners() { change_progress '.lost_owners = ($name | fromjson)' "$1"; }
 
 is_held() { ask_progress .held_since; }
 note_hold_ended() { change_progress 'del(.held_since)'; }

@@ -10,6 +10,7 @@ declare -gA step_titles=(
     [take_name]="take the lost host's name"
     [restore_ca]="restore the CA"
     [revoke_lost_node]="revoke the lost node's certificates"
+    [find_lost_owners]="find the owners' certificates of the lost host"
     [revoke_lost_owners]="revoke the owners' certificates of the lost host"
     [certify_node]="give this host a certificate"
     [make_owner]="give you a certificate"
@@ -45,8 +46,8 @@ declare -gA step_titles=(
     [verify_cluster_health]="check the cluster's health"
 )
 # shellcheck disable=SC2034 # print_step reads them
-folded_steps=(pin_backups write_config keep_facts restore_ca revoke_lost_node revoke_lost_owners certify_node make_owner join_group trust_ca
+folded_steps=(pin_backups write_config keep_facts restore_ca revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca
     restore_files restore_data unlock_ca serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings
-    notify_hosts renew_majority hold_units release_work make_backup_keys set_up_timers verify_cluster_health start_backups)
+    notify_hosts renew_majority hold_units release_work make_backup_keys set_up_timers verify_cluster_health revoke_lost_owners start_backups)
 # shellcheck disable=SC2034
 fold_end=take_settings fold_title="restore cx itself, with its certificates and settings"
