@@ -15,6 +15,9 @@ setup_file() {
         echo "leaver ALL=(ALL) ALL" >/etc/sudoers.d/leaver
         echo "listen_addresses = '\''*'\''" >>/etc/postgresql/17/main/postgresql.conf; systemctl restart postgresql
         install -d /srv/downloads; head -c 3M /dev/zero >/srv/downloads/film'
+    # A snap is such a mount. The machines have no loop devices for a squashfs.
+    on node-1 bash -ec 'printf "%s\n" [Mount] What=tmpfs Where=/snap/core/1 Type=tmpfs Options=ro [Install] WantedBy=multi-user.target \
+        >/etc/systemd/system/snap-core-1.mount; systemctl enable --quiet --now snap-core-1.mount'
     set_up_watched_server --leave-out /srv/downloads
     take_new_host
     on node-2 install -D -m 600 /root/visitor.pub /root/.ssh/authorized_keys
@@ -94,6 +97,8 @@ is_healthy() {
     : >"$HOOKED/received"
     on node-1 bash -ec 'rm -r /srv/orders/drafts/of-may /etc/sudoers.d/leaver; userdel --remove leaver; gpasswd --delete demoted adm; : >/root/.ssh/authorized_keys'
     on node-2 touch /srv/orders/drafts/made-here
+    on node-2 findmnt --options ro /snap/core/1
+    on node-2 runuser -u orders -- bash -ec 'rm -r /srv/orders/files; ln -s /mnt /srv/orders/files'
     start_orders
     start_daemon reach nsenter --target "$(<"$MACHINES/network.pid")" --net bash -c \
         'while sleep 0.1; do timeout 0.3 bash -c ": </dev/tcp/10.0.0.1/5432" && echo "$EPOCHREALTIME"; done'
@@ -105,6 +110,7 @@ is_healthy() {
     await_order 10.0.0.2
     assert_all_orders node-2
     assert_equal "$(on node-2 ls /srv/orders/drafts | xargs)" "kept made-here"
+    assert_equal "$(on node-2 bash -c 'readlink /srv/orders/files.new-host; ls -A /mnt')" /mnt
     run ! on node-2 id leaver
     assert_equal "$(on node-2 bash -c 'id -nG demoted; ls /etc/sudoers.d/leaver; grep revoked /root/.ssh/authorized_keys' 2>/dev/null)" demoted
     # Another host could reach the database, but not during its dump.
@@ -113,6 +119,15 @@ is_healthy() {
     wait_until 90 has_tick_of 10.0.0.2
     assert_quiet_move
     assert_stopped node-1
+}
+
+@test "move: the owner's certificate that bootstrap left on the old server is refused by the new one" {
+    local ask='curl -fsk --noproxy "*" -o /dev/null --cert "$0/operator.crt" --key "$0/operator.key" https://127.0.0.1:8080/api/v1/node'
+    as_user node-1 'tar -c -C ~/.config caxton' | on node-2 tar -x -C /tmp
+    on node-2 bash -c "$ask" /home/admin/.config/caxton
+    run ! on node-2 bash -c "$ask" /tmp/caxton
+    output=$(tail -n 1 "$BATS_FILE_TMPDIR/recovery")
+    assert_json '[(.revoked_owners | length), .other_owners]' '[1,[]]'
 }
 
 @test "move: a finished one can't be undone, and the new server is healthy and can be recovered" {
