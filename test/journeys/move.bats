@@ -34,7 +34,7 @@ type_at_new_server() { # HEADING [SED]
 
 # is_healthy: the machines share their CPUs with other tests.
 is_healthy() {
-    as_admin 'sudo caxton status' </dev/null | jq -e '[.checks[] | select(.status != "ok").name] - ["cpu_usage"] == []'
+    as_admin 'sudo caxton status || true' </dev/null | jq -se '[first.checks[] | select(.status != "ok").name] - ["cpu_usage"] == []'
 }
 
 @test "move: the first command starts nothing, also after a reboot, and changes nothing in the storage" {
