@@ -55,8 +55,8 @@ has_come() {
 }
 
 @test "ansible: the play leaves the kit valid" {
-    as_user node-1 'echo "a long passphrase of the team" >passphrase'
-    follow node-1 "$page" "The recovery kit" 1 's/$/ --passphrase-file passphrase/' >&2
+    as_user node-1 'echo "a long passphrase of the team" >passphrase; chmod 600 passphrase'
+    follow node-1 "$page" "The recovery kit" 1 's/$/ --output recovery-kit.age --passphrase-file passphrase/' >&2
 
     play
 
