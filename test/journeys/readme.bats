@@ -441,3 +441,23 @@ assert_members() { # NAME COUNT
     assert_open node-5
     assert_members node-6 2
 }
+
+# bats test_tags=long
+@test "lone server: ports that can't be opened stay closed, and add-node opens them" {
+    begin_alone node-5
+    as_user node-4 'sudo caxton setup --close-ports; sudo caxton bootstrap --reconfigure --ca-url https://10.0.0.5:8443' >&2
+
+    run -69 as_user node-4 'sudo caxton setup --open-ports'
+
+    assert_output --partial "the CA does not answer at https://10.0.0.5:8443"
+    assert_closed node-4
+    as_user node-4 'sudo caxton bootstrap --reconfigure --ca-url https://10.0.0.4:8443' >&2
+    on node-4 sh -c 'ssh-keygen -q -t ed25519 -N "" -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub' |
+        on node-5 sh -c 'install -D -m 600 /dev/stdin /root/.ssh/authorized_keys; systemctl start ssh'
+    on node-4 sh -c 'ssh-keyscan 10.0.0.5 >/root/.ssh/known_hosts'
+
+    as_user node-4 'sudo caxton add-node node-5 --host 10.0.0.5' >&2
+
+    assert_open node-4
+    assert_members node-5 2
+}
