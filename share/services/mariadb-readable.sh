@@ -41,23 +41,41 @@ probe() {
         done
 }
 
+# list_known OBJECTS: prints them as the table `known` of SQL, with the columns d and n.
+list_known() {
+    rows=$(printf '%s\n' "$1" | while read -r _ database name _; do printf "SELECT x'%s' d, x'%s' n UNION " "$database" "$name"; done)
+    echo "(${rows% UNION }) known"
+}
+
+# uses_known KNOWN: prints the condition that a view uses one of them.
+uses_known() {
+    echo "EXISTS (SELECT 1 FROM $1 WHERE LOCATE($(quote_name d n), CAST(view_definition AS BINARY)))"
+}
+
+# Prints `OBJECT REASON` for each view of a view whose definer is gone (1449). That one loads, but no view can be made of it.
+find_views_of_orphans() {
+    orphans=$(probe "table_type = 'VIEW'" "$(prepare 'SELECT 1 FROM')") || return
+    orphans=$(printf '%s\n' "$orphans" | sed -n '/ (1449)$/p')
+    [ -z "$orphans" ] || echo "SELECT CONCAT($OBJECT, ' it uses a view whose definer is gone')
+        FROM (SELECT 'VIEW' AS table_type, table_schema, table_name, view_definition FROM information_schema.views) views
+        WHERE $is_dumped AND $(uses_known "$(list_known "$orphans")")" | mariadb_sql
+}
+
 # Prints `OBJECT ERROR` for each that can't be dumped, or not be loaded again.
 find_unreadable() {
     refused=$(probe TRUE "$(prepare 'SHOW FIELDS FROM'), 'EXECUTE s; '") || return
-    orphans=$(probe "table_type = 'VIEW'" "$(prepare 'SELECT 1 FROM')") || return
+    unloadable=$(find_views_of_orphans) || return
     damaged=""
     # Only reading all rows finds damage in the middle of a table, so that is left to the second try.
     [ -z "${CX_SECOND_TRY-}" ] ||
         damaged=$(probe "engine NOT IN ('MRG_MyISAM', 'FEDERATED', 'CONNECT', 'SPIDER')" "$(prepare 'SELECT * FROM'), 'EXECUTE s; '") || return
-    # 1449: the definer is gone. A view whose definer only lacks rights stays in the dump.
-    printf '%s\n' "$refused" "$damaged" "$(printf '%s\n' "$orphans" | sed -n '/ (1449)$/p')" | LC_ALL=C sort -su -k 1,3 | sed '/^$/d'
+    printf '%s\n' "$refused" "$damaged" "$unloadable" | LC_ALL=C sort -su -k 1,3 | sed '/^$/d'
 }
 
 # Prints `OBJECT REASON` for what must stay out together with $unreadable: a view of it would keep the dump from loading, and
 # --ignore-table takes no notice of case.
 find_dependent() {
-    known=$(printf '%s\n' "$unreadable" | while read -r _ database name _; do printf "SELECT x'%s' d, x'%s' n UNION " "$database" "$name"; done)
-    known="(${known% UNION }) known"
+    known=$(list_known "$unreadable")
     echo "SELECT CONCAT($OBJECT, IF(is_twin, ' its name is too similar to that of a broken one', ' it uses a table or view that is left out')) FROM (
         SELECT table_type, table_schema, table_name, view_definition, EXISTS (SELECT 1 FROM $known WHERE CONVERT(CONCAT(d, '.', n) USING latin1)
             = CONVERT(CAST(CONCAT(table_schema, '.', table_name) AS BINARY) USING latin1)) AS is_twin
@@ -65,7 +83,7 @@ find_dependent() {
             FROM information_schema.views) views ON d = CAST(table_schema AS BINARY) AND n = CAST(table_name AS BINARY)
         WHERE $is_dumped) objects
         WHERE NOT EXISTS (SELECT 1 FROM $known WHERE d = CAST(table_schema AS BINARY) AND n = CAST(table_name AS BINARY))
-        AND (is_twin OR EXISTS (SELECT 1 FROM $known WHERE LOCATE($(quote_name d n), CAST(view_definition AS BINARY))))" | mariadb_sql
+        AND (is_twin OR $(uses_known "$known"))" | mariadb_sql
 }
 
 # dump_readable FUNCTION DATABASE…: calls the function with options, `--` and the databases. What is left out is named on stderr, as

@@ -57,7 +57,7 @@ DROP FUNCTION gone;
 CREATE USER gone;
 GRANT SELECT ON blog.* TO gone;
 CREATE DEFINER = gone VIEW orphan AS SELECT id FROM posts;
-CREATE VIEW upon AS SELECT id FROM orphan;
+CREATE DEFINER = gone VIEW upon AS SELECT id FROM orphan;
 DROP USER gone;
 CREATE VIEW good AS SELECT id FROM posts;
 SQL
@@ -66,9 +66,10 @@ SQL
 assert_views_left_out() {
     validate_schema cx-backup-create
     assert_json '[.left_out[] | select(.on_purpose | not).path] | sort' \
-        '["view blog.calls","view blog.it'"'"'s.$(ö) `x`?y","view blog.orphan","view blog.upon","view blog.v"]'
+        '["view blog.calls","view blog.it'"'"'s.$(ö) `x`?y","view blog.upon","view blog.v"]'
     load_newest
     assert_equal "$(sql -e 'SELECT * FROM blog.good')" 7
+    assert_equal "$(sql -e "SELECT table_name FROM information_schema.views WHERE definer = 'gone@%'")" orphan
 }
 
 @test "mariadb: broken views are left out and named, and the rest of the dump loads" {
