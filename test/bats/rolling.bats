@@ -481,7 +481,7 @@ failed_at() {
 @test "add-node: where ssh refuses, it names the way without ssh" {
     printf '#!/bin/sh\necho "Permission denied (publickey)." >&2\nexit 255\n' >"$CX_REMOTE"
     run ! "$CX_ROOT/libexec/add-node" node-8 --url https://127.0.0.1:1 --yes
-    assert_output --partial "sudo caxton bootstrap here prints a line to run on that host"
+    assert_output --partial "sudo caxton bootstrap --hosts 1 here prints a line to run on that host"
 }
 
 @test "restart: a command that does nothing is noticed, and the node is put back to work" {
