@@ -78,6 +78,14 @@ teardown() {
     local-cluster start node-1 node >/dev/null
 }
 
+@test "a runbook about one node needs no answer from the others" {
+    local-cluster stop node-3 node >/dev/null
+    runbook nothing_wrong 0 node-failure node-1
+    runbook nothing_wrong 0 disk-full node-1 --threshold 99
+    runbook nothing_wrong 0 memory-exhaustion node-1
+    local-cluster start node-3 node >/dev/null
+}
+
 @test "what a runbook looks at is the daemon's, and what it starts holds no lock of its own" {
     local folder=$BATS_TEST_TMPDIR/own lock
     mkdir -p "$folder"
