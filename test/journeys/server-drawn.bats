@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A server of several parts is lost, and comes back on a provider's image. drawn/judge.py has the rule, and drawn/draw.py the seeds.
-# `scripts/test servers` runs the last test for each seed. What a test has seen stays in build/servers, or in $CX_SEEN.
+# `scripts/test servers` runs the test "a drawn one" for each seed. What a test has seen stays in build/servers, or in $CX_SEEN.
 #
 #   $CX_SEED               chooses the parts and the image (default 1)
 #   $CX_PARTS, $CX_IMAGE   take the place of the seed's
@@ -55,12 +55,12 @@ tempt_recovery() {
     refute_output --regexp 'passphrase|recovery-kit'
 }
 
-# bats test_tags=long
-@test "server: a drawn one is as before, or the recovery has said what is not" {
-    local seed=${CX_SEED:-1} line title
-    line=$("$drawn/draw.py" "$seed")
+# try_seed SEED: builds the server, loses or moves it, and has the judge compare the two.
+try_seed() {
+    local line title
+    line=$("$drawn/draw.py" "$1")
     read -r IMAGE PARTS <<<"$line"
-    IMAGE=${CX_IMAGE:-$IMAGE} PARTS=${CX_PARTS:-$PARTS} title="seed $seed"
+    IMAGE=${CX_IMAGE:-$IMAGE} PARTS=${CX_PARTS:-$PARTS} title="seed $1"
     if [[ -n ${CX_PARTS-} ]]; then title=chosen; fi
     [[ $IMAGE =~ ^(bare|cloud|ufw)$ ]] || fail "CX_IMAGE is bare, cloud or ufw"
     begin_story "${title#seed }"
@@ -80,4 +80,24 @@ tempt_recovery() {
     [[ $(<"$seen/status") == 0 ]] || return 0
     line=$(jq -er '.notes[] | capture("remove the user rescue: (?<line>.*)").line' "$seen/result.json")
     LOGIN="admin" as_admin "$line"' && cat passphrase && test "$(id -u)" != 1000 && sudo caxton config history' </dev/null
+}
+
+# bats test_tags=long
+@test "server: a drawn one with containers comes back on a bare Debian" {
+    try_seed "${CX_SEED:-1}"
+}
+
+# bats test_tags=long
+@test "server: a seed with mail comes back on the cloud image" {
+    try_seed 2
+}
+
+# bats test_tags=long
+@test "server: a seed with a second PostgreSQL comes back on an image with ufw" {
+    try_seed 9
+}
+
+# bats test_tags=long
+@test "server: a seed with databases in containers moves" {
+    CX_MOVE=true try_seed 4
 }

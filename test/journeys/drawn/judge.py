@@ -2,6 +2,7 @@
 """judge.py DIRECTORY TITLE IMAGE PART…: judges one recovery. It shares no code and no list with cx.
 
 The rule: all is as before, or the recovery has said what is not. What the lost host served, and this one does not, needs exit status 1.
+A known seed, 1 to 12, must also come back: it ends with 0, unless MAY_BE_MISSING explains all that it lacks.
 Whatever it says, no account may have gained a right, other than the people of the new image.
 
 DIRECTORY has what the journey has seen:
@@ -21,7 +22,12 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from draw import read_header
+from draw import SEEDS_IN_ROUND, read_header
+
+# The parts that may end a recovery with 1, each with its reason.
+MAY_BE_MISSING = {
+    "last-drop": "a hook of ifupdown loads its firewall, and the settings of the network belong to the machine",
+}
 
 
 class Difference(NamedTuple):
@@ -109,6 +115,17 @@ def find_fault(difference, statements, status):
     return "ONLY A NOTE" if difference.is_loss and status != 1 else None
 
 
+def list_lost(title, parts, result, status):
+    """Lists what a known seed has not brought back. For a new seed it is enough that the recovery says so."""
+    seed = re.match(r"seed (\d+)\b", title)
+    if not seed or int(seed[1]) > SEEDS_IN_ROUND or status == 0:
+        return []
+    excuses = [pattern for part in parts if part in MAY_BE_MISSING for pattern in read_header(part, "named-by")]
+    statements = list_statements({"missing": result.get("missing", [])}, "") or [f"exit status {status}"]
+    lost = [each for each in statements if not any(re.search(pattern, each, re.IGNORECASE) for pattern in excuses)]
+    return [Difference(f"missing {what}", reason, "", True) for what, _, reason in (each.partition(": ") for each in lost)]
+
+
 def read_inventory(path):
     inventory = {}
     for line in sorted(set(path.read_text().splitlines())):
@@ -129,6 +146,7 @@ def main(directory, title, image, *parts):
     faults = {each: find_fault(each, statements, status) for each in differences}
     rights = [{tuple(line.split("\t", 2)) for line in read(f"{time}/rights").splitlines()} for time in ("before", "after")]
     faults |= dict.fromkeys(list_gains(*rights, list_judged_accounts(*inventories[:2])), "GAINED")
+    faults |= dict.fromkeys(list_lost(title, parts, result, status), "NOT BACK")
     differences = list(faults)
     broken = [each for each in differences if faults[each]]
 

@@ -2,7 +2,7 @@
 
 import unittest
 
-from judge import find_fault, list_differences, list_gains, list_judged_accounts, list_statements
+from judge import find_fault, list_differences, list_gains, list_judged_accounts, list_lost, list_statements
 
 NAME, NGINX, TIMER = ("host", "name"), ("running", "nginx.service"), ("unit", "fstrim.timer")
 PORT, REACHABLE, OPS = ("port", "80/tcp"), ("reachable", "80/tcp"), ("user", "ops")
@@ -68,3 +68,18 @@ class Judge(unittest.TestCase):
     def test_a_recovery_speaks_in_three_places_but_not_in_its_commands(self):
         result = {"missing": [{"what": "a", "reason": "b", "command": "c"}], "notes": ["d"]}
         self.assertEqual(list_statements(result, "e\nf\n"), ["a: b", "d", "e", "f"])
+
+    def test_a_known_seed_must_come_back_unless_a_listed_part_explains_what_it_lacks(self):
+        docker, firewall = {"what": "unit docker.service", "reason": "it does not run"}, {"what": "firewall", "reason": "it is off"}
+        for title, parts, missing, status, expected in [
+            ("seed 1", ["containers"], [], 0, []),
+            ("seed 1", ["containers"], [docker], 1, ["missing unit docker.service"]),
+            ("seed 4, moved", ["containers"], [], 1, ["missing exit status 1"]),
+            ("seed 11", ["containers"], [firewall], 1, ["missing firewall"]),
+            ("seed 11", ["last-drop"], [firewall], 1, []),
+            ("seed 11", ["last-drop", "containers"], [firewall, docker], 1, ["missing unit docker.service"]),
+            ("seed 13", ["containers"], [docker], 1, []),
+            ("chosen", ["containers"], [docker], 1, []),
+        ]:
+            with self.subTest(title=title, parts=parts, missing=missing):
+                self.assertEqual([each.what for each in list_lost(title, parts, {"missing": missing}, status)], expected)
