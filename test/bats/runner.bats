@@ -180,6 +180,24 @@ noting() {
     assert_line --partial "No test ran"
 }
 
+@test "a journey with the tag night is refused, in every tier" {
+    write_tests journeys/hidden '@test "seen" { true; }' '# bats test_tags=long,night' '@test "hidden" { true; }'
+
+    run -1 apart scripts/test ci journeys
+
+    assert_line --partial "every journey runs before every release"
+}
+
+@test "journeys begin with the longest, and one that the table lacks counts as longer" {
+    local name
+    for name in brief long new; do write_tests "journeys/$name" "$(noting "$name")"; done
+    printf '%s\n' '# seconds' 'long 900 50' 'brief 10 5' >test/journeys/times.txt
+
+    run -0 apart taskset --cpu-list "$(taskset --cpu-list --pid $$ | grep -oE '[0-9]+$')" env CX_TEST_JOBS=1 scripts/test journeys
+
+    assert_equal "$(xargs <../ran)" "new long brief"
+}
+
 @test "a release check goes on where it has stopped, unless the product has changed" {
     make_other_stages_pass
     write_tests bats/early "$(noting early)"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # doc/alerts.md, doc/receivers.md and doc/runbooks.md, on two hosts. The receivers are a web server of the test's own.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

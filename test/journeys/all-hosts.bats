@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Commands about all hosts of a service. shop runs on node-1 and node-2, behind HAProxy; node-3 does not have it.
 # shellcheck disable=SC2154 # bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load balancer

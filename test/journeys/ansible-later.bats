@@ -2,7 +2,7 @@
 # The later days of doc/ansible.md, with the shipped inventory: a cluster that the roles and the package of 0.2.0 have made is taken
 # over, changed, and given wrong inventories.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
-# bats file_tags=night
+# bats file_tags=long
 
 load ansible
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The role cx_install with an apt repository, on an empty host.
-# bats file_tags=night
+# bats file_tags=long
 
 load ansible
 

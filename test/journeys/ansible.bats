@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/ansible.md, typed on a controller that reaches empty hosts by ssh, as their sudo user. The machine node-N is web-N in the inventory.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
-# bats file_tags=night
+# bats file_tags=long
 
 load ansible
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/reference/services.md, "A consistent backup": whatever happens to a backup that has stopped a service, the service runs again.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load backup-stop

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # One default host is upgraded from the last release, and then has many faults at once. node-9 is its storage, and the hook its ntfy.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

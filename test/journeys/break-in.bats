@@ -2,7 +2,7 @@
 # What doc/security.md says of an application that was broken into. node-1 runs a container that mounts its project's directory, node-2 is
 # a plain SFTP server, and node-3 rehearses and then replaces node-1.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; terminal.bash sets variables
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

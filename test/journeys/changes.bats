@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Several people change several services: ops works on node-1, and the owner eve on node-2. Each host logs what is installed there.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # doc/compose.md: a member of the group docker keeps a project in her home directory, and writes a mount with ~.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/compose.md, when things go wrong. node-1 runs the projects, node-2 is a plain SFTP server, and node-3 replaces node-1.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; compose.bash sets variables
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Alerting fails loudly: three hosts with one receiver. While a part of cx fails on node-2, services fail there and elsewhere.
 # They stay broken until the last test, so every earlier all-clear about a service is false.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 
@@ -96,32 +96,26 @@ while_frozen() {
     refute_line --regexp '^firing (timer_failed|host_not_watched|service_not_well)'
 }
 
-# bats test_tags=night
 @test "daemons: a stopped watcher is reported to the one receiver, and the others send its share" {
     while_stopped cx-health-watch 'watcher_down node-2:'
 }
 
-# bats test_tags=night
 @test "daemons: a stopped node pages with its services" {
     while_stopped cx-node 'node_down node-2: cx-node is down on node-2; .*stopped-cx-node-2'
 }
 
-# bats test_tags=night
 @test "daemons: a stopped gossip agent pages, and hides no failure" {
     while_stopped cx-gossip 'gossip_down node-2:'
 }
 
-# bats test_tags=night
 @test "daemons: stopped settings are reported, and hide no failure" {
     while_stopped cx-settings 'settings_not_in_force node-2:'
 }
 
-# bats test_tags=night
 @test "daemons: a frozen watcher swallows nothing, and is restarted" {
     while_frozen cx-health-watch
 }
 
-# bats test_tags=night
 @test "daemons: every other frozen daemon hides no failure, and is restarted" {
     while_frozen cx-service-checks
     while_frozen cx-node
@@ -130,7 +124,6 @@ while_frozen() {
     while_frozen cx-ca-serve node-1
 }
 
-# bats test_tags=night
 @test "daemons: each service has paged once, and gets its all-clear after the repair" {
     assert_equal "$(messages | grep '^firing service_down' | sort | uniq -d)" ""
     rm "$MACHINES"/node-?/srv/broken-*

@@ -2,7 +2,7 @@
 # doc/deploy.md, typed by the sudo user: an application on node-1 to node-3, behind HAProxy on node-4. Its repository, tarballs
 # and images are served from outside, and its migration reports to the hook.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load balancer
@@ -82,7 +82,6 @@ assert_migrations() { # NAME…
     assert_migrations two
 }
 
-# bats test_tags=night
 @test "deploy: a rollback returns to the old commit without a migration, also while the repository is away" {
     mv "$SERVED"/shop.git{,.away}
     start_load 3000
@@ -113,17 +112,14 @@ deploy_crash() {
     assert_equal "$count" 1
 }
 
-# bats test_tags=night
 @test "deploy: a version that crashes after 30 s never reaches a second host, is rolled back, and its last words are shown" {
     deploy_crash three
 }
 
-# bats test_tags=night
 @test "deploy: without a canary, the pause after the first host stops such a version, too" {
     deploy_crash four --canary none --batch-delay 1m
 }
 
-# bats test_tags=night
 @test "deploy: a tarball; one that does not exist takes no copy out" {
     push five
     tar -czf "$SERVED/shop-1.4.tar.gz" -C "$SOURCE" serve migrate
@@ -162,7 +158,6 @@ add_blob() {
         '{mediaType: "application/vnd.oci.image.\($type)", digest: $digest, size: $size}'
 }
 
-# bats test_tags=night
 @test "deploy: a container that a unit runs follows its tag, and is rolled back to the old digest" {
     local name
     for name in node-{1,2,3}; do

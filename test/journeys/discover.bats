@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # doc/applications.md: `caxton service discover` and the warning about data in no backup, with real servers on two hosts.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A server with backups every five minutes takes orders until its power is cut. $CX_SEED draws the moment.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
-# bats file_tags=night
+# bats file_tags=long
 
 load move
 export PARTS="../orders ../ledger"

@@ -2,7 +2,7 @@
 # doc/reference/changes.md: the host's own checks stop a change only when they get worse. node-1 has an old failed unit and
 # a full disk.
 # shellcheck disable=SC2154 # bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/hosts.md: three hosts without any description of a service. The receivers are a web server of the test's own.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

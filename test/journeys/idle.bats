@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # doc/hosts.md: the defaults are quiet on healthy hosts.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/jobs.md, typed by the sudo user on the first host. What the jobs did is read from the hosts' disks.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 
@@ -98,7 +98,6 @@ END
     done
 }
 
-# bats test_tags=night
 @test "jobs: a host whose package has no cx-jobs.timer, as after caxton release, runs jobs too" {
     on node-3 bash -ec 'systemctl stop caxton; mv /lib/systemd/system/cx-jobs.* /root; systemctl daemon-reload
         systemctl start caxton; systemctl restart caxton'
@@ -113,7 +112,6 @@ END
     run ! on node-3 systemctl is-active cx-jobs-interim.timer
 }
 
-# bats test_tags=night
 @test "jobs: a job and a backup that a drain holds back start after a reboot and the resume" {
     has_backup() { as_user node-1 'sudo caxton runs backup --json' | jq -e --arg since "$since" 'any(.runs[]; .node_id == "node-2" and .ended_at > $since)'; }
     local since
@@ -174,7 +172,6 @@ is_accounted_for() {
     jq -e --arg minute "$1" 'any(.runs[]; (.planned_at | startswith($minute)) and .status != "running")' "$BATS_TEST_TMPDIR/runs"
 }
 
-# bats test_tags=night
 @test "jobs: every minute while hosts are killed and clocks differ by 20 s, each time runs once, or is lost and paged" {
     local count=${CX_JOB_MINUTES:-30} first round line="" planned host off="" minute status lost=0
     shift_clock node-2 +10

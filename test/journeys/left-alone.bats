@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # "When a certificate ends" and "A new address" of doc/reference/access.md.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

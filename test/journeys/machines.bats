@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the journeys rely on in test/hosts/machines.bash.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The recipe "DNS and a load balancer that follow the members", seen by a client outside the cluster.
 # test/services/members-recipe.bats has a failure and a return.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

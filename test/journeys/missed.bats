@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/hosts.md, "What ran keeps running": one host without any service file.
 # shellcheck disable=SC2016 # scripts for the machine
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # "Move the CA" of doc/certificates.md. No host runs sshd.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Moves of other servers: to a newer Debian, with a Compose project, and of hosts of a cluster. No order is lost.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
-# bats file_tags=night
+# bats file_tags=long
 
 load move
 load compose

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Each command of a move is killed at each step, and meets a storage that fails. In the end one server serves, with all orders.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
-# bats file_tags=night
+# bats file_tags=long
 
 load move
 export PARTS=../orders

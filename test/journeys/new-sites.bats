@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # One host with nginx and Apache: the applications behind logins, and sites that are added after `caxton setup`.
 # shellcheck disable=SC2016 # scripts for the machine
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -2,7 +2,7 @@
 # doc/operators.md, "Replace the CA" of doc/certificates.md, and a node made by the operators' document.
 # The hosts share 10.0.0.0/24, and each has its default route on another network, which the others don't reach.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077
@@ -265,7 +265,6 @@ name_hosts() {
     assert_json .count 2
 }
 
-# bats test_tags=night
 @test "document: the CA's host renews its own certificate although ssh reaches no other host" {
     on node-2 systemctl stop ssh
     on node-1 cx-ca issue --node-id node-2 --validity 10d --output /root/short
@@ -401,7 +400,6 @@ END
     power_on node-1
 }
 
-# bats test_tags=night
 @test "document: a file that root has left is named by preflight, by bootstrap and by the runbook" {
     on node-1 bash -c 'systemctl stop cx-node; chown root: /var/lib/caxton/audit.log; ! systemctl start cx-node'
 
@@ -415,7 +413,6 @@ END
     assert_output --partial "its last error: cx-node: open /var/lib/caxton/audit.log: Permission denied"
 }
 
-# bats test_tags=night
 @test "operators: hosts that have only IPv6 form a cluster, and renew at the CA" {
     local file number
     for file in "$MACHINES"/node-*.pid; do

@@ -52,7 +52,7 @@ patch_now() {
 
 main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "patching: the daemons with a replaced library restart, also those of cx, and a client keeps its connection to PostgreSQL" {
     local admin node
     admin=$(main_pid admin) node=$(main_pid cx-node)
@@ -67,7 +67,7 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
     run -1 grep /page "$HOOKED/received"
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "patching: the command in the page undoes an update that breaks the site, though no source has the old version" {
     publish_theme 2 600
     run -1 patch_now
@@ -82,7 +82,7 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
     on node-1 systemctl is-active client
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "patching: a daemon that ends quietly after its restart fails the turn, and runs again after the rollback" {
     publish_library 3 'exit 0'
     run -1 patch_now

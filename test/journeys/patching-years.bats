@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/patching.md: what one host meets when patching is left alone for years.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load repository

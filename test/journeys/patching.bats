@@ -77,7 +77,6 @@ teardown() {
     wait_until 60 status_says "node-1, node-2.* node-3: held: held"
 }
 
-# bats test_tags=night
 @test "patching: an update that breaks the service reaches one host, and an alert says so; after a fix all go on" {
     local broken name
     publish shop-base 3 false
@@ -103,7 +102,6 @@ teardown() {
     assert_no_request_failed 8001
 }
 
-# bats test_tags=night
 @test "patching: a window that is missed raises an alert, and no turn begins after its end" {
     publish shop-base 5 true 'rm -f /srv/shop/index.html; chmod 0 /srv/shop'
     as_user node-3 'sudo caxton service drain shop'
@@ -118,7 +116,6 @@ teardown() {
     [[ $(versions shop-base) != *5* ]]
 }
 
-# bats test_tags=night
 @test "patching: the failure of a host that is gone is dismissed on another one" {
     run -1 as_user node-3 'sudo caxton maintenance patch --now'
     power_off node-3

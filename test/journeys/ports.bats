@@ -2,7 +2,7 @@
 # doc/reference/firewall.md. node-1 gets the rule for nftables, node-2 that for ufw, and node-9 is a stranger. Both members run sshd
 # and a container. Another program has the watcher's port on node-2.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; terminal.bash sets variables
-# bats file_tags=night
+# bats file_tags=long
 
 load servers
 load compose

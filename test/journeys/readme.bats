@@ -120,7 +120,7 @@ ends_within_days() {
     wait_until 130 has_run_this_minute
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "readme: the work queue calls the address, also after a failure and from another server" {
     echo 500 >"$HOOKED/status"
     follow node-1 doc/agents/agents.md "Background jobs" 1 "s,https://example.com/,$HOOK/first," >&2
@@ -139,7 +139,7 @@ as_shop() {
         --cacert ca.crt --cert service.crt --key service.key --connect-to ::127.0.0.1:8080 "https://node-2$2"
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "sending: www-data on another host sends with cx-queue, curl and Python, reads its answers, and may nothing else" {
     local way method path
     run as_user node-2 'sudo -u www-data cx-queue send --to webhooks --text x'
@@ -174,7 +174,7 @@ as_shop() {
     as_user node-1 'sudo caxton edit services/shop --remove' >&2 # later tests have a shop of their own
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "sending: no send fails during a rolling restart, each is done once, and all examples get past a stopped node" {
     local sender way sent=$BATS_TEST_TMPDIR/sent
     as_user node-2 "$(block doc/agents/sending.md "With Python" | sed '/^sent = /,$d')
@@ -214,7 +214,7 @@ has_called() {
     (($(grep -o "\"/$2-[0-9]*\"" "$1" | sort -u | wc -l) == $3))
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "readme: with 4 bad addresses among 40 the 36 good ones are done at once, and the bad ones wait by themselves" {
     local gone=$BATS_TEST_TMPDIR/gone
     mkdir "$gone"
@@ -236,7 +236,7 @@ has_called() {
     wait_until 90 are_done
 }
 
-# bats test_tags=night
+# bats test_tags=long
 @test "readme: with the target down for ten minutes, and a reboot meanwhile, no job is lost" {
     local back=$((EPOCHSECONDS + 600)) target=$BATS_TEST_TMPDIR/target
     seq -f 'http://10.0.0.254:8005/late-%g' 30 | send_as_shop

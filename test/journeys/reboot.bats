@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A rolling reboot of three hosts with two services each, behind HAProxy, typed by the sudo user on one of those hosts.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load balancer

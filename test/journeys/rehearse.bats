@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/rehearsal.md: node-1 lives, node-9 is its SFTP storage, and node-8 is the spare.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load compose

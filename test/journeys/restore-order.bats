@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # An application and its MariaDB in one description that does not say which unit is the database.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -3,7 +3,7 @@
 # the database's client are on node-4, which has no cx. No host runs sshd.
 # $CX_SEED repeats the moments of the kills.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 
@@ -171,7 +171,6 @@ start_typing() {
     assert_nobody_noticed
 }
 
-# bats test_tags=night
 @test "rolling: nginx is rolled back under 200 requests a second, and none fails" {
     start_requests 200
     typed node-1 sudo caxton rolling-upgrade --service nginx --rollback
@@ -179,7 +178,6 @@ start_typing() {
     assert_nobody_noticed
 }
 
-# bats test_tags=night
 @test "rolling: the control: without drain and resume, requests do fail" {
     follow node-1 doc/rolling.md "Upgrade nginx" 1 's/^\(drain\|resume\):.*/\1: null/'
     start_requests 200
@@ -191,7 +189,6 @@ start_typing() {
     assert_serving "$OLD"
 }
 
-# bats test_tags=night
 @test "rolling: a version that does not start is rolled back by itself; one that apt lacks takes no copy out" {
     start_requests
     run typed node-1 sudo caxton rolling-upgrade "${quick[@]}" --to 99
@@ -216,7 +213,6 @@ has_started_steps() { # LOG COUNT
     (($(grep '"status":"started"' "$1" | grep -o '"phase":"[a-z_]*","step":"[a-z_0-9]*".*' | sort -u | wc -l) >= $2))
 }
 
-# bats test_tags=night
 @test "rolling: the run is killed at ten random moments, and --resume finishes" {
     local seed=${CX_SEED:-$RANDOM} kill signals=(KILL HUP) log=$BATS_TEST_TMPDIR/terminal.log places=""
     local command=(env SUDO_USER=ops caxton rolling-upgrade "${quick[@]}" --to "$NEW")
@@ -241,7 +237,6 @@ has_started_steps() { # LOG COUNT
     assert_nobody_noticed
 }
 
-# bats test_tags=night
 @test "rolling: one line of sudoers lets a user take the steps, and nothing else" {
     on node-2 useradd ada
     run --separate-stderr on node-2 sudo -u ada caxton service drain nginx
@@ -310,7 +305,6 @@ assert_no_row_is_lost() {
     assert_no_page
 }
 
-# bats test_tags=night
 @test "recipes: PostgreSQL's primary is restarted last, after its role moved; no committed row is lost" {
     start_databases
     start_writer
@@ -318,14 +312,12 @@ assert_no_row_is_lost() {
     assert_no_row_is_lost
 }
 
-# bats test_tags=night
 @test "rolling: the role moves back at the next restart" {
     start_writer
     restart_databases 3 2
     assert_no_row_is_lost
 }
 
-# bats test_tags=night
 @test "rolling: a standby that does not keep up is not promoted, and the primary goes on" {
     sql node-3 "SELECT pg_wal_replay_pause()"
     sql node-2 "INSERT INTO orders VALUES (-1)"

@@ -2,7 +2,7 @@
 # A recovered cloud image boots with its own kernel. The other journeys' machines share this host's, and never see a disk or a card.
 # qemu runs on the visitor, gives the server an address by DHCP, and passes two ports on.
 # shellcheck disable=SC2016,SC2034,SC2154 # scripts for the machines; variables of servers.bash
-# bats file_tags=night
+# bats file_tags=long
 
 load drawn
 

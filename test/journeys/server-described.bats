@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A host that saves only directories, and among them /etc and /home, comes back on a bare one.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load servers
 

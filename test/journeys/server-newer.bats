@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The shop of parts/shop is lost with Debian 12, and comes back on Debian 13.
-# bats file_tags=night
+# bats file_tags=long
 
 load servers
 export PARTS=shop

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Today's cx recovers a server that the last release has saved, and finishes a recovery that it has begun.
 # shellcheck disable=SC2016,SC2034,SC2154 # scripts for the machines; variables of servers.bash
-# bats file_tags=night
+# bats file_tags=long
 
 load drawn
 export PARTS="containers added-ca mount-unit" IMAGE=bare

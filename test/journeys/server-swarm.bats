@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What a backup notes about a server's containers reaches its status.
 # shellcheck disable=SC2034 # servers.bash reads PARTS
-# bats file_tags=night
+# bats file_tags=long
 
 load servers
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What doc/services.md and doc/certificates.md promise, on one machine with its real systemd and sandbox.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/reference/settings.md, typed by the sudo user on the first host. No host runs sshd.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077
@@ -226,7 +226,6 @@ node_processes() {
     for name in node-{1,2,3,4}; do on "$name" systemctl show --property MainPID --value cx-node; done
 }
 
-# bats test_tags=night
 @test "settings: an owner restarts all nodes without sudo and ssh, though each node carries the answer of its own restart" {
     local before
     before=$(node_processes)
@@ -250,7 +249,6 @@ all_have_round() {
     assert_equal "$(for name in node-{1,2,3,4}; do round_of "$name"; done | xargs)" "$1 $1 $1 $1"
 }
 
-# bats test_tags=night
 @test "settings: after a power cut during an apply, a host has the old version or the new one, whole" {
     local round=1 name mark=$BATS_TEST_TMPDIR/mark deadline
     write_round 1
@@ -272,7 +270,6 @@ all_have_round() {
     done
 }
 
-# bats test_tags=night
 @test "settings: bootstrap opts in after an interruption, but not with --no-settings, and not when it is run again" {
     local line
     new_machines node-5 node-6

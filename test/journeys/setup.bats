@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Setting hosts up with bad luck (doc/install.md): a strict umask, taken ports, a forgotten token, a purge.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077

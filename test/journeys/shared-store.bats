@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What doc/agents/shared-store.md promises. node-1 has the CA, node-2 begins as the primary, and node-3 as the standby.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

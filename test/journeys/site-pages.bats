@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What the phone shows for the two sites of one host. The shop needs 20 seconds to start, and the hook is the host's ntfy.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 load guides

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What cx does by a timer is watched without any set-up, and so is a node that does not come back after a reboot.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Nodes that run and can't be talked to page; a short cut and a busy minute don't. Three hosts with one receiver.
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -2,7 +2,7 @@
 # In 0.3.0 the user caxton had the keys of the backups. Two hosts with backups and a kit are upgraded from it; that user has kept
 # copies of all keys. The backups lie in a real S3 server.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

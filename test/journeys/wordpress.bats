@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/applications.md: Debian's WordPress on MariaDB is found, saved while it gets uploads, and brought back on a new host.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=night
+# bats file_tags=long
 
 load journey
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Three hosts whose pages nobody reads, until their CA has expired.
-# bats file_tags=night
+# bats file_tags=long
 
 load years
 

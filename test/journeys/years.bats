@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Twelve years of three hosts, from 2030 to 2042. A person comes only after a page, and types only what cx names.
 # CX_QUIET_YEARS=no leaves out the nine years in which nothing happens; the CA then ends after the second year.
-# bats file_tags=night
+# bats file_tags=long
 
 load years
 
