@@ -53,7 +53,7 @@ is_paged() {
     edit services/shop <<'END'
 hosts: [node-1]
 jobs:
-  import: {schedule: "@yearly", user: www-data, env: {FILE: secrets/seconds}, run: [sh, -c, "setsid sleep $(cat $FILE) &"]}
+  import: {schedule: "@yearly", user: www-data, env: {FILE: secrets/seconds}, run: [sh, -c, "sleep $(cat $FILE) &"]}
 END
     as_user node-1 'sudo caxton jobs start import' 3>&- &
     wait_until 30 on node-1 pgrep -u www-data -fx 'sleep 8888'
