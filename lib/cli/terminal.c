@@ -44,7 +44,8 @@ static bool begins_with_program(const char *text)
     return false;
 }
 
-/* Measures the command that begins here: up to the closing backtick, else up to a punctuation mark. 0: none begins. */
+/* Measures the command that begins here: up to the closing backtick, else up to a punctuation mark. 0: none begins.
+ * Commands that a semicolon joins are one: when they are pasted, the first must not read the next as its input. */
 static size_t measure_command(const char *text)
 {
     const char *at = text + (*text == '(');
@@ -57,7 +58,8 @@ static size_t measure_command(const char *text)
     do {
         at += strspn(at, " ");
         at += measure_argument(at);
-    } while (*at != '\0' && strchr(",;:.)", at[-1]) == NULL);
+    } while (*at != '\0' &&
+             (strchr(",;:.)", at[-1]) == NULL || (at[-1] == ';' && begins_with_program(at + 1))));
     return (size_t)(at - text);
 }
 

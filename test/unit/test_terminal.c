@@ -38,6 +38,7 @@ static void words_and_commands_stay_whole(void **state)
     assert_fitted("日本語 日本語", 12, "日本語\n  日本語");
     assert_fitted("run caxton backup run, now", 20, "run\n  caxton backup run,\n  now");
     assert_fitted("run `ls -l /srv/shop`", 20, "run\n  `ls -l /srv/shop`");
+    assert_fitted("sudo restore it; sudo start it", 20, "  sudo restore it; \\\n  sudo start it");
     assert_fitted("run caxton ack a 'b,  c d' e", 20, "run\n  caxton ack a \\\n  'b,  c d' e");
 }
 
