@@ -164,6 +164,12 @@ left_out='[.left_out[] | select(.holders).name | ltrimstr(env.W + "/src/")] | so
     assert_json '[.restart[].mount]' "[\"$W/our page\"]"
 }
 
+@test "--database with the path of a SQLite file names --path" {
+    make_database src/wal.db wal
+    run -66 --separate-stderr cx-restore run --database "$W/src/wal.db"
+    assert_regex "$stderr" "use --path $W/src/wal.db"
+}
+
 @test "--service: only a unit that is not stopped keeps its database, and the command stops and starts that" {
     need_right mount
     make_database src/wal.db wal

@@ -222,7 +222,8 @@ static void name_database(struct look *look, const struct file *file, json_t *ho
         has_commands &= json_object_get(holder, "stop") != NULL;
         json_array_append(list, holder);
     }
-    reason = cx_format("this SQLite database is held open by %s; stop that first",
+    reason = cx_format("this SQLite database is held open by %s; take a copy with --target DIR, "
+                       "or stop that first",
                        (const char *)names.data);
     command = has_commands
                   ? cx_format("%s%s%s", (const char *)stops.data, again, (const char *)starts.data)

@@ -375,6 +375,9 @@ static bool choose_database(struct run_options *option, restore_job *job, char *
     if (option->target != NULL || option->source.path != NULL || option->components.count > 0)
         return cx_fail(err, CX_USAGE,
                        "--database does not go with --target, --path or --component");
+    if (option->database[0] == '/' && cx_exists(option->database))
+        return cx_fail(err, CX_NOT_FOUND, "--database takes the name of a database in a dump") ||
+               cx_hint(err, "a SQLite database is a file: use --path %s", option->database);
     if (!restore_check_database_name("--database", option->database, SERVER_NAME_MAX, err) ||
         (option->database_as != NULL &&
          !restore_check_database_name("--as", option->database_as, 0, err)))
