@@ -43,6 +43,8 @@ move_with_orders() {
     PARTS=shop assert_same_visit
     wait_until 90 has_tick_of 10.0.0.2
     assert_quiet_move
+    run -0 on node-2 bash -c 'cat /etc/debian_version; dpkg --audit; grep -r bookworm /etc/apt/sources.list*; true'
+    assert_output --regexp '^13[.0-9]*$'
 }
 
 list_orders_of_project() {
