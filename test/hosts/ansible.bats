@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # share/ansible with its rarer variables: no sudo, no systemd, cron, and other directories. The three "hosts" are on this machine: a
-# folder and an address each. Runs at night, or by `scripts/test package ansible`. test/journeys/ansible.bats tests the defaults.
-# bats file_tags=night
+# folder and an address each. test/journeys/ansible.bats tests the defaults, and --check.
+# bats file_tags=long
 
 load ../bats/common
 
@@ -48,15 +48,7 @@ changed_of() {
     sed -n "s/^$1 .*changed=\([0-9]*\) .*/\1/p" <<<"$output"
 }
 
-@test "ansible: --check on hosts without anything plans and changes nothing" {
-    play --check
-    assert_success
-    [[ $(changed_of node-1) -gt 0 ]]
-    run find "$PLACE" -mindepth 1 ! -name vars.yml
-    assert_output ""
-}
-
-@test "ansible: a run makes a cluster of three, with backup keys and timers" {
+@test "ansible: without sudo and systemd, a run makes a cluster of three, with backup keys and cron lines" {
     local node
     play
     assert_success
@@ -67,7 +59,7 @@ changed_of() {
     CX_CONFIG=$PLACE/node-3/etc/caxton/config.yaml wait_until 20 cx-join wait --expect 3 --timeout 5s
 }
 
-@test "ansible: run again, it changes nothing and says so" {
+@test "ansible: without sudo and systemd, a second run changes nothing" {
     local node
     play
     assert_success
