@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/hosts.md: the defaults are quiet on healthy hosts.
+# A soak test of doc/hosts.md: the defaults are quiet on healthy hosts.
 # bats file_tags=long
 
 load journey

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/alerts.md: a host that is shut down pages, unless it is in maintenance. Three hosts; node_down fires after 20 s.
+# A soak test of doc/alerts.md: a host that is shut down pages, unless it is in maintenance. Three hosts; node_down fires after 20 s.
 # bats file_tags=long
 
 load journey

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Three hosts whose pages nobody reads, until their CA has expired.
+# A soak test: three hosts whose pages nobody reads, until their CA has expired.
 # bats file_tags=long
 
 load years

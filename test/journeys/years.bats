@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Twelve years of three hosts, from 2030 to 2042. A person comes only after a page, and types only what cx names.
+# A soak test: twelve years of three hosts, from 2030 to 2042. A person comes only after a page, and types only what cx names.
 # CX_QUIET_YEARS=no leaves out the nine years in which nothing happens; the CA then ends after the second year.
 # bats file_tags=long
 
