@@ -1,6 +1,8 @@
 # move/behind.bash: lists what no backup has, and so stays behind on the old host of a move; sourced by move.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash declares the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 # shellcheck source=../ask-postgresql.bash
 source "${BASH_SOURCE[0]%/*}/../ask-postgresql.bash"
 

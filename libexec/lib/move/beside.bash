@@ -1,11 +1,25 @@
 # move/beside.bash: runs work side by side, since most of it waits for a distant storage; sourced by move.
 #
-# Each piece of work has a $scratch of its own, for the files that a command overwrites. All other files are shared by links.
+# Each piece of work has a $scratch of its own, with links to the files that recover/scratch.bash lists as shared.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2030,SC2031 # journal.bash declares $scratch, and each subshell has its own
+# shellcheck disable=SC2030,SC2031 # each subshell has its own $scratch
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/../recover/scratch.bash"
 
 beside_max=6 # storage providers allow about ten connections
 declare -gA beside_pids=()
+
+# is_named_among PATH PATTERN…
+is_named_among() {
+    local pattern
+    for pattern in "${@:2}"; do
+        # shellcheck disable=SC2053 # it is a pattern
+        [[ ${1##*/} != $pattern ]] || return 0
+    done
+    return 1
+}
 
 # start_beside NAME COMMAND…
 start_beside() {
@@ -13,10 +27,10 @@ start_beside() {
     while (($(jobs -pr | wc -l) > beside_max)); do nap 0.1; done
     rm -rf "$own"
     for path in "$scratch"/*; do
-        [[ ${path##*/} == @(beside-*|reason|stderr|code|noted|fates.json|restore.json|reloaded|awaits-disk) ]] || shared+=("$path")
+        if is_named_among "$path" "${scratch_shared[@]}"; then shared+=("$path"); fi
     done
     mkdir "$own"
-    ln -s -t "$own" "${shared[@]}" "$scratch/awaits-disk"
+    ln -s -t "$own" "${shared[@]}" "${scratch_appended[@]/#/"$scratch/"}"
     (
         scratch=$own beside_pids=()
         "${@:2}"
@@ -24,17 +38,19 @@ start_beside() {
     beside_pids[$1]=$!
 }
 
-# await_beside [NAME…]: by default all. Their new files are then ours. If one has failed, this ends the script with its reason.
+# await_beside [NAME…]: by default all. Their new shared files are then ours. If one has failed, this ends the script with its reason.
 await_beside() {
-    local name own status failure=0
+    local name own path status failure=0 taken
     (($#)) || set -- "${!beside_pids[@]}"
     for name; do
         own=$scratch/beside-$name status=0
         wait "${beside_pids[$name]}" || status=$?
         unset -v 'beside_pids[$name]'
-        if ((status != 0 && failure == 0)); then failure=$status; else rm -f "$own"/{reason,code}; fi
-        rm -f "$own/reloaded"
-        find "$own" -mindepth 1 -maxdepth 1 -type f -exec mv -t "$scratch" {} +
+        taken=("${scratch_shared[@]}" "${scratch_returned[@]}")
+        if ((status != 0 && failure == 0)); then failure=$status taken+=(reason code); fi
+        for path in "$own"/*; do
+            if [[ -f $path && ! -L $path ]] && is_named_among "$path" "${taken[@]}"; then mv -t "$scratch" "$path"; fi
+        done
     done
     ((failure == 0)) || exit "$failure"
 }

@@ -4,7 +4,9 @@
 # The point of no return is the claim, which stores the revocation of the old node. Until then this host stores nothing and serves
 # nothing, so the old one may take the move back. The claim comes after all files, and after the dumps of the database servers.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 code=""
 
@@ -101,12 +103,9 @@ survey_again() {
     survey_storage
 }
 
-# start_lone_node: for start_beside. It is what the services need of restore_node. Nobody else sees a lone host's revocations.
+# start_lone_node: for start_beside. It does what the services need of the group [node]. Nobody else sees a lone host's revocations.
 start_lone_node() {
-    local name
-    for name in restore_ca revoke_lost_node certify_node trust_ca restore_files restore_data serve_ca record_backup_key forget_lost_nodes start_node; do
-        "$name"
-    done
+    call_lone_steps early
     run_id=move add_silence '*' "${option[node_id]}" 1800
 }
 
@@ -114,8 +113,7 @@ await_node() {
     ! is_planned || return 0
     await_beside
     mapfile -t known_packages < <(jq -r '.settings[]' "$scratch/survey.json")
-    adopt_settings
-    take_settings
+    call_lone_steps awaited
     outcome=ok detail=""
 }
 
@@ -142,7 +140,7 @@ load_databases() {
     read_descriptions
     for name in $(list_database_servers); do
         recover_described "$name"
-        is_part_back "$name" streams || ! is_service_pending "$name" || touch "$scratch/lacks-dump"
+        is_part_back "$name" streams || ! is_service_pending "$name" || touch "$scratch/dump-is-missing"
     done
 }
 
@@ -157,7 +155,7 @@ stop_without_data() {
     local can_undo=true
     if is_dry_run || ! awaits_claim; then return 0; fi
     if ${option[force]}; then rm -f "$scratch/lacking-images"; fi
-    if has_all_files && [[ ! -e $scratch/lacks-dump && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    if has_all_files && [[ ! -e $scratch/dump-is-missing && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
     if [[ $lost != cluster ]] && is_step_done revocation; then can_undo=false; fi
     await_beside
     end_run 'done'
@@ -218,16 +216,16 @@ take_data() {
     fetch_host fetch_and_load
     stop_without_data
     if $is_lone; then
-        run_step node await_node
+        run_steps lone_node
     else
         await_beside
-        run_step node check_code
+        run_steps code
         [[ $lost == cluster ]] || warn_of_claim # the other hosts store the revocation at once
-        restore_node
+        run_steps node
     fi
-    run_step finish load_databases
+    run_steps dumps
     stop_without_data
-    run_step finish claim_name
+    run_steps claim
 }
 
 finish_move() {
@@ -248,15 +246,11 @@ finish_move() {
     tell_of_terminal
     begin_run move "$(jq -c '{node_id, stage: "finish"}' "$scratch/recovery.json")"
     is_dry_run || changed=true
-    run_step prepare pin_backups
-    run_step prepare write_config
+    run_steps begin
     take_data
-    run_step finish restore_all_services
-    run_step host start_host_units
-    restore_node
+    run_steps services units node
     finish_host
-    resume_work
-    run_step finish end_silence
+    run_steps work silence
     result=$(make_result | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')
     close_progress
     end_run 'done'

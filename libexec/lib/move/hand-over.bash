@@ -12,9 +12,11 @@
 #
 # CONFIG.handing-over.facts is the host.json of the last backups, from before anything was stopped.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
-export -n note="" # its path; empty if there is none
+note="" # its path; empty if there is none
 
 # ---- the note
 
@@ -221,7 +223,7 @@ print_hand_over() {
 }
 
 hand_over() {
-    local name page_seconds
+    local page_seconds
     page_seconds=$(seconds_of "${option[page_after]}")
     find_note
     run_in_unit
@@ -242,9 +244,7 @@ hand_over() {
     trap 'trap "" INT TERM HUP; echo "interrupted by a signal" >"$scratch/reason"; exit 1' INT TERM HUP
     is_dry_run || changed=true
     is_dry_run || say "this goes on if its terminal closes. If it is cut off, run it again; or start everything again: sudo caxton move --undo"
-    for name in note_hand_over stop_timers stop_writers save_databases stop_databases save_files seal_hand_over; do
-        run_step hand-over "$name"
-    done
+    run_steps hand_over
     end_run 'done'
     if is_dry_run; then
         jq --arg node "${option[node_id]}" '{stage: "handed_over", node_id: $node, stays_behind: .}' "$scratch/behind.json" | print_move_result

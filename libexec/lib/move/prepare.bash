@@ -3,7 +3,9 @@
 #
 # The host gets no configuration and no node. Its progress is $preparation, and the services' descriptions are the planned ones.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016,SC2004 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 # ---- before anything is changed
 
@@ -131,17 +133,13 @@ has_plain_paths() {
 fetch_host() {
     local name services=()
     mapfile -t services < <(list_saved_services)
-    run_step host hold_units
-    run_step host install_packages
+    run_steps packages
     if is_step_done "all packages" && ! is_dry_run; then
         for name in "${services[@]}"; do
             if has_plain_paths "$name"; then start_beside "files-$name" "$1" "$name"; fi
         done
     fi
-    for name in put_files_back restore_mounts restore_login set_up_firewall fetch_images; do
-        run_step host "$name"
-    done
-    run_step host fetch_service_files
+    run_steps files service_files
 }
 
 fetch_service_files() {
@@ -215,10 +213,10 @@ prepare_move() {
     begin_run move "$(jq -c '{node_id, stage: "prepare"}' "$scratch/recovery.json")"
     is_dry_run || changed=true
     export CX_CONFIG=$scratch/config.yaml
-    run_step prepare save_preparation
+    run_steps preparation
     prepare_host
     fetch_host fetch_files_of
-    run_step host try_dumps
+    run_steps trial
     report_refusals
     report_unwritten
     is_dry_run || note_old_address

@@ -1,7 +1,9 @@
 # move/undo.bash: what the old host of a move does after its hand-over: it looks for its successor, pages without one, and takes the
 # move back; sourced by move.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and hand-over.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 watch_units=/etc/systemd/system/cx-hand-over
 reminder_seconds=$((4 * 3600))
@@ -132,8 +134,7 @@ undo_hand_over() {
     if [[ -n $note ]]; then
         begin_run move "$(jq -nc --arg node "${option[node_id]}" '{node_id: $node, stage: "undo"}')"
         is_dry_run || changed=true
-        run_step undo void_code
-        run_step undo start_again
+        run_steps undo
         end_run 'done'
     fi
     [[ ! -e $scratch/code-stays ]] || notes=("The code is NOT void until the next backup: don't use it. Run sudo caxton backup now when the storage answers.")

@@ -2,7 +2,9 @@
 #
 # A unit is held as in a recovery (recover/units.bash), so it stays off after a reboot, and the new host drops that drop-in.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and hand-over.bash declare the variables; jq and awk have their own
+# shellcheck disable=SC2016 # jq and awk have their own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 # Logins, routes, mounts, the firewall, the clock and the logs need these.
 lasting_units='^(sshd-.*|dropbear|frr|bird6?|firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'

@@ -1,7 +1,8 @@
 # recover/accounts.bash: makes the users and groups of a lost host, with the system's own programs; sourced by recover/host.bash.
 # Each keeps its number if that is free: see numbers.bash. A restore finds the owners of files by their names.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # recover/data.bash and recover/host.bash declare the variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # read_old FILE: prints the lines of the old /etc/FILE, without those of cx and of directory services.
 read_old() {
@@ -69,7 +70,7 @@ make_users() {
 
 lack_account() {
     add_missing "$1" "$(<"$scratch/reason")" "make it by hand, as in $kept/work/etc; then: $recover_line"
-    touch "$scratch/lacks-account"
+    touch "$scratch/account-is-missing"
 }
 
 # is_in_charge NAME: whoever runs the recovery, and root, keep the way in that this host has given them.
@@ -148,7 +149,7 @@ make_accounts_of() {
     join_groups
     merge_ranges subuid
     merge_ranges subgid
-    if [[ ! -e $scratch/lacks-account ]]; then note_step_done accounts; fi
+    if [[ ! -e $scratch/account-is-missing ]]; then note_step_done accounts; fi
 }
 
 make_accounts() {

@@ -1,7 +1,9 @@
 # recover/choices.bash: repeats what the team has chosen where Debian's programs or the machine own the files; sourced by
 # recover/host.bash. The comparison names what has failed here.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq and awk have their own
+# shellcheck disable=SC2016 # jq and awk have their own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # ---- dpkg and debconf
 

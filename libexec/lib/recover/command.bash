@@ -1,16 +1,15 @@
-# recover/command.bash: what the commands `recover` and `move` have in common: options, the order of the node's steps, and the result.
+# recover/command.bash: what the commands `recover` and `move` have in common: options, the plan of this host, and the result.
 # They source it after the other files of this directory.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016,SC2004 # those files declare and read the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 option+=([kit]="" [passphrase_file]="" [node_id]="" [at]="" [as_of]="" [repo]="" [credentials_file]="" [advertise_addr]="" [bind_addr]=""
     [api_addr]="" [data_dir]="" [cert_dir]="" [log_dir]="" [run_dir]="" [seed]="" [identity]="" [trusted_key]=""
     [ca_passphrase_file]="" [owner]=false [no_settings]=false [start_command]="" [timeout]=2m [force]=false [give_up]="" [rehearse]=false
     [ca_url]="" [dashboard_addr]="" [watcher_addr]="" [data_only]=false [same_name]=false [without_disk]="")
 await_code=timeout
-export -n timeout="" recovering="" old_host="" backup_identity="" backup_cluster="" recover_line=""
-known_packages=() all_repos=()
-export -n known_packages all_repos
 
 read_options() {
     local word words=()
@@ -24,7 +23,7 @@ read_options() {
     done
     CX_CONFIG=$(realpath -ms "${CX_CONFIG:-$service_config}")
     export CX_CONFIG
-    export -n host_config=$CX_CONFIG
+    host_config=$CX_CONFIG
     [[ $EUID == 0 || $CX_CONFIG != "$service_config" || -w ${service_config%/*} ]] ||
         give_up permission "only root can make this host a node" "sudo caxton ${0##*/}, with the same options"
     for word in "${script_arguments[@]}"; do
@@ -51,34 +50,6 @@ plan_host() {
     mapfile -t known_packages < <(jq -r '.settings[]' "$scratch/survey.json")
     option[cluster]=$backup_cluster option[log_dir]=$(planned_value log_dir)
     [[ -e $CX_CONFIG.recovering ]] || need_empty_host
-}
-
-# ---- steps
-
-# restore_node: from an empty host to a member that has the cluster's settings.
-restore_node() {
-    local name
-    [[ $lost == host ]] || run_step ca restore_ca
-    for name in revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca restore_files restore_data; do
-        run_step node "$name"
-    done
-    ! ${option[rehearse]} || run_step ca unlock_ca
-    [[ $lost == host ]] || run_step ca serve_ca
-    for name in record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings notify_hosts \
-        renew_majority take_settings replace_storage_key; do
-        run_step cluster "$name"
-    done
-}
-
-# resume_work: once the services have their data.
-resume_work() {
-    local name
-    for name in release_work make_backup_keys set_up_timers; do
-        run_step finish "$name"
-    done
-    run_step finish verify_cluster_health "" verify_unless_held
-    run_step finish revoke_lost_owners
-    run_step finish start_backups
 }
 
 # ---- the result

@@ -4,7 +4,9 @@
 #   differences        a line for every difference
 #   differences.json   the notes for the result
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # is_skipped_for_hardware UNIT: a condition has kept it from starting. One that misses a file of the team is a lack, though.
 is_skipped_for_hardware() {

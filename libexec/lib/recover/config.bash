@@ -1,10 +1,9 @@
 # recover/config.bash: plans config.yaml for the host that replaces a lost one; sourced by recover, after recover/look.bash. It
 # writes only to $scratch.
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-declare kit_dir
 directory_keys=(data_dir cert_dir log_dir run_dir ca_dir policy_dir)
 
 # show_written_config FILE: prints its values with their origins. A copy is read, since closed ports would hide the addresses.

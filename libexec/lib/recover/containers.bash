@@ -1,7 +1,9 @@
 # recover/containers.bash: gets a lost host's images, has Docker make its networks, volumes and containers, and starts those and
 # Podman's; sourced by recover/host.bash.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # ---- images
 

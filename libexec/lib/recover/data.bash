@@ -11,35 +11,16 @@
 # An intruder on the lost host could sign any backup. So what root would run or obey comes back only after a person
 # has confirmed it, or with --yes. A service's files go only where its description on this host says.
 #
-# The caller sets the variables below, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host, and
+# The caller sets what variables.bash declares, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host, and
 # `with_ca_key COMMAND…`, which does the same for a command that needs the CA's key.
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-export -n recovering              # CONFIG.recovering, whose `repo` and `trusted_key` work in this run; in a dry run, a draft of it
-export -n host_config             # the path of config.yaml. In a dry run, CX_CONFIG may be a draft elsewhere
-export -n old_host                # the component `configuration` of the node's backup, restored: it has config/. May be missing
-export -n kit_dir                 # the opened kit
-export -n backup_identity         # the file that opens the backups
-export -n backup_cluster          # the cluster's name
-export -n recover_line            # the command that runs this recovery again
-declare -a known_packages         # files with versions of the cluster's settings, verified or not
-declare -a all_repos              # `--repo DEST` for each destination: they fill the gaps of a damaged one
-declare -a backup_options         # see choose_backup
-export -n knows_descriptions=true # false: the cluster may have settings that neither known_packages nor $scratch/living-settings has
-export -n backup_id="" backup_repo=""
-
-# shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/progress.bash"
-# shellcheck source=files.bash
-source "${BASH_SOURCE[0]%/*}/files.bash"
-# shellcheck source=needs.bash
-source "${BASH_SOURCE[0]%/*}/needs.bash"
-# shellcheck source=services.bash
-source "${BASH_SOURCE[0]%/*}/services.bash"
-# shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/host.bash"
+for file in steps progress files needs services host; do
+    # shellcheck source=/dev/null # shellcheck reads each of them by itself
+    source "${BASH_SOURCE[0]%/*}/$file.bash"
+done
 
 # write_public FILE: writes stdin to a file of the caller that everybody may read.
 write_public() {

@@ -3,7 +3,8 @@
 # Each file comes back without a question, waits for the descriptions, or needs a confirmation. A file that the new host has
 # stays as it is.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # recover/data.bash declares the variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 doubtful=() # names in the backup, below config/, that need a confirmation
 declare -A demands_of=()

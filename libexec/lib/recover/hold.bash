@@ -1,6 +1,7 @@
 # recover/hold.bash: how the hold of a recovering host ends (lib/config/recovery.h); sourced by recover, after recover/data.bash.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034 # recover/data.bash and journal.bash declare the variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 release_work() {
     ! is_planned || return 0

@@ -1,5 +1,5 @@
-# recover/host.bash: brings the rest of a lost host back (doc/reference/whole-host.md); sourced by recover/data.bash. It has the order of
-# that work, and its one question. The parts are in the files that it sources.
+# recover/host.bash: brings the rest of a lost host back (doc/reference/whole-host.md); sourced by recover/data.bash. It decides which
+# steps do that, and has their one question. The parts are in the files that it sources.
 #
 # All that is not put in its place stays in $kept, which only root can read:
 #
@@ -8,20 +8,14 @@
 #   host.json   what the backup has noted of the lost host (jq/host_facts.jq)
 #   work/       the lost host's /etc and dpkg, until the recovery has ended
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-rest="rest-of-host"
+kept=""
 caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
-
-# What becomes of the rest of the host:
-#   none         the storage has no such backup, or this host is not to get it
-#   back         it goes back in its place
-#   aside        it goes into $kept/old (--data-only)
-#   unconfirmed  it waits, because nobody can be asked
-export -n rest_mode=none
-export -n kept="" facts="" # facts: host.json, or its draft
 
 for file in machine places keys name numbers accounts packages choices mounts login units containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
@@ -113,6 +107,7 @@ check_room() {
     local free reason=""
     needed_bytes=$(measure_needs | jq -s 'add // 0 | ceil' | integer)
     free=$(df --output=source,avail --block-size 1 / /var/lib /srv /home /opt /usr 2>/dev/null | sort -u | awk '{sum += $2} END {printf "%.0f\n", sum}' | integer)
+    # shellcheck disable=SC2034 # unless_forced reads it
     ((needed_bytes <= free)) || reason="it needs about $(numfmt --to si "$needed_bytes")B, and $(numfmt --to si "$free")B are free"
     unless_forced cant_create "this host has too little room for ${option[node_id]}" "take a host with a larger disk; or --force tries anyway"
 }
@@ -140,26 +135,18 @@ confirm_rest() {
 
 # ---- the work
 
-# prepare_host: before the node's files come back, which have owners, too.
 prepare_host() {
-    has_rest_backup || return 0
-    run_step host keep_facts
-    if puts_rest_back; then run_step host make_accounts; fi
-    if ${option[same_name]} && [[ $rest_mode != unconfirmed ]]; then run_step host take_name; fi
+    if has_rest_backup; then run_steps accounts; fi
 }
 
 # rebuild_host: before the services get their data. The units stay off until finish_host.
 rebuild_host() {
-    local name
     if puts_rest_back && is_rest_given_up; then
         return 0
     elif puts_rest_back; then
-        for name in hold_units install_packages put_files_back restore_mounts restore_login set_up_firewall fetch_images; do
-            run_step host "$name"
-        done
+        run_steps packages files
     elif [[ $rest_mode == aside ]]; then
-        run_step host install_needed_packages
-        run_step host put_rest_aside
+        run_steps aside
     elif [[ $rest_mode == unconfirmed ]] && is_rest_pending; then
         note_lack_of_consent
         add_missing "service $rest" "root would run what is in it, and nobody has confirmed that" "${recover_line/ --same-name/} --same-name --yes"
@@ -168,10 +155,7 @@ rebuild_host() {
 
 # finish_host: after the services.
 finish_host() {
-    if puts_rest_back; then
-        run_step host start_host_units
-        run_step host compare_with_lost_host
-    fi
+    run_steps units comparison
     if [[ -s $kept/tried ]]; then restore_login; fi # a service's directories may have such files
     report_refusals
     report_unwritten
@@ -180,12 +164,9 @@ finish_host() {
 # reopen_changed_steps: the old host goes on after the first step of a move.
 reopen_changed_steps() {
     local entry
-    while IFS= read -r entry; do set_entry_undone "$entry"; done < <(jq -rs '
-        def differs(part): (.[0] | [part]) != (.[1] | [part]);
-        (select(differs(.packages, .inventory.diversion)) | "packages"),
-        (select(differs(.packages, .inventory.debconf)) | "all packages"),
-        (select(differs(.images)) | "images"),
-        (select(differs(.inventory | .CA, .file, .enabled, .masked)) | "choices")' "$kept/host.json" "$facts")
+    for entry in "${!facts_of_entry[@]}"; do
+        if jq -es "map([${facts_of_entry[$entry]}]) | .[0] != .[1]" "$kept/host.json" "$facts" >/dev/null; then set_entry_undone "$entry"; fi
+    done
     note_earlier_keys
     is_disk_back / || take_back_keys
 }

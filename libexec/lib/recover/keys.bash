@@ -5,7 +5,9 @@
 #   added-keys/PATH   the lines that it has added to that file
 #   earlier-keys      the names of the keys that the old host had at earlier steps, as in its inventory
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # rewrite_lines add|remove FILE: does that with the lines of stdin. A new file takes the place of the old one, whose mode it gets,
 # so a login never finds half a file. It needs no other function, because it runs as the file's user.

@@ -3,7 +3,9 @@
 # tries that. The others are listed in `refused` of the progress, and so are this host's own settings of sshd that must stay.
 # The trial loads them in namespaces of its own. If the caller has not come by ssh, its login comes from the default gateway.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 firewall_units=(nftables netfilter-persistent ufw)
 login=() # the arguments of login-trial

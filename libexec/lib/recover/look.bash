@@ -1,20 +1,7 @@
-# recover/look.bash: the half of `caxton recover` that looks and decides. It writes only to $scratch:
-#
-#   owner/            a short-lived owner's certificate, with the configuration of a workstation that asks a living node
-#   recovery.json     what is lost, see recover/plan.jq
-#   backups.json      the backups to restore
-#   old/              config/ and certs/ of the lost node's backup
-#   living-settings/  the settings that the living nodes have
-#   config.yaml       the planned configuration
+# recover/look.bash: the half of `caxton recover` that looks and decides. It writes only to $scratch, whose files are in scratch.bash.
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
-declare -a all_repos
-declare preparation
-
-declare kit_dir
-lost="" ca_node="" # of the plan
-export -n lost ca_node knows_descriptions
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"

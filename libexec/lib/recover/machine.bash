@@ -1,6 +1,7 @@
 # recover/machine.bash: reads machine.def, the table of what belongs to a machine.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034 # recover/host.bash declares $kept, and its other files read the patterns
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # machine_pattern units|packages: prints a regular expression for the whole names of these. Bash, grep -E and jq all accept it.
 machine_pattern() {

@@ -2,7 +2,9 @@
 # cx-restore has put fstab and all such units aside. What can't be mounted now is not set up for the next boot either, which it
 # might stop. The comparison names it.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # is_source_here SOURCE: false for a device of the old machine, and for a path that is not restored yet.
 is_source_here() {

@@ -1,7 +1,9 @@
 # recover/name.bash: gives this host the name of the lost one, and the names of its /etc/hosts; sourced by recover/host.bash.
 # Programs keep data under the host's name, and packages write it into their settings.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # list_hosts_files: cloud-init may write /etc/hosts anew at each boot, from its template. That comes first, since /etc/hosts says what is done.
 list_hosts_files() {

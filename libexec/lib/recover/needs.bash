@@ -4,7 +4,8 @@
 #   needs-NAME   what the service's backup has noted, and the owners of its files
 #   lacks-NAME   lines of {service, kind, name, optional, reason, command}. The service waits for those that are not optional
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # recover/data.bash declares the variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 is_planning=false # the lost host's own files are not back yet
 

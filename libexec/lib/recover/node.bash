@@ -1,12 +1,8 @@
 # recover/node.bash: the steps of `caxton recover`, which act on what recover/look.bash has decided. Each can run again: it
 # looks at the host, or at the progress (recover/progress.bash).
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
-
-export -n kept
-declare kit_dir lost ca_node recover_line timeout own_folder has_majority serve_hint
-declare -a lost_nodes known_packages
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # at_ca COMMAND…: runs a command as root on the CA's host. Its output may have keys, so it stays out of the run's directory.
 at_ca() {

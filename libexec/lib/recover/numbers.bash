@@ -3,7 +3,9 @@
 # Images, volumes and the state of programs have numbers, not names. So an account of the new image gives way, unless it is in use.
 # DATABASE is passwd or group.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq and awk have their own
+# shellcheck disable=SC2016 # jq and awk have their own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # only_people: prints "NAME NUMBER" for those lines of passwd or group on stdin that are no system accounts.
 only_people() {

@@ -3,7 +3,9 @@
 # They are found before the caller gets a new one, which is kept on a host of the same name. They are revoked only when this host
 # works: until then people need them, and a move may be taken back. owners.jq judges the CA's records.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # judge_owners FILTER [OPTION…]: applies it to the CA's list of all certificates.
 judge_owners() {

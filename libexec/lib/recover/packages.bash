@@ -1,6 +1,8 @@
 # recover/packages.bash: installs the packages of a lost host, with apt and dpkg, and starts none; sourced by recover/host.bash.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq and dpkg have their own
+# shellcheck disable=SC2016 # jq and dpkg have their own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=../repack.bash
 source "${BASH_SOURCE[0]%/*}/../repack.bash"
 

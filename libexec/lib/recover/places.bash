@@ -1,7 +1,9 @@
 # recover/places.bash: where the files of a lost host go; sourced by recover/host.bash. cx-restore decides about each path
 # (tools/restore/fate.c). This file tells it what it can't know, and above all which disks are there.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 make_kept() {
     install -d -m 0700 "${kept%/*}" "$kept" "$kept"/{old,new,work}

@@ -17,7 +17,7 @@
 #   consent                   somebody has agreed that the rest of the host goes back in its place
 #   files below PATH          the files of the rest of the host on that disk
 #   settings of sshd          those that only this host had are judged
-#   the words of step_entries, below
+#   and those of the table in steps.bash
 #
 # The other keys:
 #
@@ -41,10 +41,9 @@
 #
 # The node, cx-backup, bootstrap and dr-drill read `pending` or `held_since`, too.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and journal.bash declare the variables; jq has its own
-
-preparation=/var/lib/caxton-move.json
-keys_of_move='{}' # that draft_progress adds
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # ---- the file
 
@@ -76,8 +75,8 @@ has_preparation() { may_change_system && [[ -e $preparation ]]; }
 read_preparation() {
     jq '{kept, same_name, disks, filled_mounts, sources_aside, refused, told, previous, move_options, held_since: (now | todate),
          installed: (select(any(.done[]; . == "files below /") | not).installed // null),
-         done: [.done[] | select(IN("consent", "numbers", "name", "settings of sshd", "packages", "all packages", "images", "choices"))]}
-        | del(.[] | nulls)' "$preparation"
+         done: [.done[] | select(IN($ARGS.positional[]))]}
+        | del(.[] | nulls)' "$preparation" --args "${kept_entries[@]}"
 }
 
 read_earlier_progress() {
@@ -120,35 +119,9 @@ close_progress() {
 
 # ---- steps that are done once
 
-step_entries=(
-    keys           # the keys that have signed the lost host's backups are trusted
-    revocation     # the lost node's certificates are revoked,
-    owners         # and so are those of the owners that it kept
-    certificate    # this node has its certificate,
-    owner          # and the caller has an owner's
-    trust          # root has pinned the kit's CA
-    majority       # the lost nodes do not count for a majority
-    others         # the other lost hosts are marked
-    revocations    # the living hosts know what is revoked, and where the CA is
-    numbers        # this host's own accounts have left the numbers of the lost host's people
-    accounts       # the users and groups are made
-    name           # this host has the lost one's name
-    packages       # apt has installed what it could before the files were back,
-    "all packages" # and the others afterwards
-    choices        # what the team had switched off or told Debian's programs is so here
-    firewall       # its units are started
-    images         # of the containers
-    claim          # a move has stored the revocation
-    backups        # they are started, which is the last step
-)
-
 # check_step_entry ENTRY: a misspelt one would pass for "not done".
 check_step_entry() {
-    local entry
-    for entry in "${step_entries[@]}"; do
-        [[ $entry != "$1" ]] || return 0
-    done
-    give_up internal "the progress of a recovery has no entry $1"
+    [[ -n ${step_of_entry[$1]-} ]] || give_up internal "the progress of a recovery has no entry $1"
 }
 
 is_step_done() {

@@ -3,10 +3,9 @@
 # The command boots a throwaway copy of this host (host-copy), and runs itself again in there. No node answers in the copy, so the
 # recovery is that of a lost cluster. Nothing is undone afterwards, because nothing outside the copy has changed.
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-declare service_config timeout
 copy_unit=caxton-rehearsal.service
 copy_changes=/var/lib/caxton-rehearsal/copy # as in host-copy
 copy_run=/run/caxton-rehearsal              # exists only in the copy

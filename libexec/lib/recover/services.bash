@@ -3,7 +3,9 @@
 # A service is stopped, gets its directories and a new certificate, loads its dumps, and is started. The progress is saved
 # after each part. So when a service does not start, the operator can fix its files, and the next run keeps that fix.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # recover/data.bash declares the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 database_units='^(postgresql|mariadb|mysql|redis|valkey|mongo)'
 

@@ -3,7 +3,9 @@
 # A unit is held by a drop-in with a condition that is never met. So it also stays off after a reboot, and an attempt to start it
 # is no failure.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2034,SC2016 # recover/data.bash and recover/host.bash declare the variables; jq has its own
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 holds=/etc/systemd/system.control
 

@@ -1,0 +1,112 @@
+#!/usr/bin/env bats
+# The table of the steps of a recovery and a move, and the files that those steps share.
+# shellcheck disable=SC2016 # scripts for another shell
+# bats file_tags=default
+
+load common
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    cp -r "$CX_ROOT/libexec" .
+}
+
+# inside COMMAND <SCRIPT: the script has the functions of the copy of `recover` or `move`.
+inside() {
+    { sed '/^cx=/d; /caxton --library/d; /^main "/d' "libexec/$1" && cat; } >"libexec/inside"
+    lib=$PWD/libexec/lib bash libexec/inside
+}
+
+@test "steps: one new row and its function are run by the recovery, the rehearsal and both halves of a move" {
+    local run stand_ins='
+        for name in "${function_of_step[@]}" accept_data_losses list_saved_services stop_without_data report_refusals end_silences; do
+            source <(echo "$name() { :; }")
+        done
+        restore_quotas() { echo "quotas in $phase: ${step_titles[$step]}"; }
+        record() { :; }
+        CX_CONFIG=none recovering=$scratch/recovering lost=host rest_mode=back
+        echo {} >"$recovering"'
+    sed -i '/^restore_mounts /a restore_quotas host own - - restore the quotas' libexec/lib/recover/steps.bash
+    for run in "recover act" "recover option[rehearse]=true; act" "move fetch_host fetch_files_of" "move take_data"; do
+        run -0 inside "${run%% *}" <<<"$stand_ins; ${run#* }"
+        assert_output "quotas in host: restore the quotas"
+    done
+}
+
+@test "steps: every row has its function and condition, every group is run, and every entry has a row" {
+    local command entries
+    mapfile -t entries < <(grep -rhoP '^[^#]*\b(is_step_done|note_step_done|step_has_work) \K([a-z]+|"[a-z ]+")' libexec | tr -d '"')
+    for command in recover move; do
+        run -0 inside "$command" <<<'for name in "${function_of_step[@]}" "${condition_of_step[@]}"; do
+            [[ $name == - ]] || has_function "$name" || echo "$name"
+        done | sort | xargs'
+        assert_output "$([[ $command == recover ]] || echo check_services unlock_ca)" # a move has no rehearsal
+    done
+    run -0 inside move <<<'printf "%s\n" "${!steps_of_group[@]}" | sort'
+    assert_output "$(grep -rhoP '^[^#]*\brun_steps \K[a-z_ ]+' libexec | xargs -n 1 | sort -u)"
+    ((${#entries[@]} > 20))
+    run -0 inside move <<<"for name in ${entries[*]@Q}; do check_step_entry \"\$name\"; done"
+}
+
+@test "steps: a move keeps what it has prepared, until the facts of that step change" {
+    echo '{"done": ["consent", "accounts", "packages", "all packages", "firewall", "images", "choices", "files below /"]}' >preparation
+    echo '{"images": [1], "inventory": {"masked": 1}}' >host.json
+    run -0 inside move <<'END'
+        preparation=preparation recovering=$PWD/recovering kept=$PWD facts=facts
+        note_earlier_keys() { :; }
+        read_preparation >"$recovering"
+        jq -c .done "$recovering"
+        jq '.images = [2] | .inventory.debconf = 1' host.json >facts
+        reopen_changed_steps
+        jq -c .done "$recovering"
+END
+    assert_line -n 0 '["consent","packages","all packages","images","choices"]'
+    assert_line -n 1 '["consent","packages","choices"]'
+}
+
+@test "scratch: work beside shares the listed files and no others, and hands over the reason of its failure" {
+    run -0 inside move <<'END'
+        work() {
+            cat "$scratch/services.json"
+            [[ ! -e $scratch/unlisted ]]
+            for name in unlisted needs-shop restore.json reason; do echo theirs >"$scratch/$name"; done
+            echo theirs >>"$scratch/missing"
+        }
+        for name in services.json unlisted restore.json reason missing; do echo ours >"$scratch/$name"; done
+        start_beside shop work
+        await_beside
+        (cd "$scratch" && grep . unlisted needs-shop restore.json reason missing | xargs)
+        trap 'echo "$? $(<"$scratch/reason")"; rm -r "$scratch"; exit 0' EXIT
+        start_beside failing fail_step "no room"
+        await_beside
+END
+    assert_line -n 0 ours
+    assert_line -n 1 "unlisted:ours needs-shop:theirs restore.json:theirs reason:ours missing:ours missing:theirs"
+    assert_line "1 no room"
+}
+
+# list_scratch_names: prints each use of a name below $scratch, and the function that has it. A variable part of a name becomes `*`.
+list_scratch_names() {
+    awk '/^[a-z_]+\(\) / { function_name = $1 }
+        !/^ *#/ {
+            for (line = $0; match(line, /\$scratch"?\/([-a-z_.*]|\$[a-z0-9]+|\?\*|\{[^}]*\})+/); line = substr(line, RSTART + RLENGTH)) {
+                name = substr(line, RSTART, RLENGTH)
+                sub(/^[^\/]*\//, "", name)
+                gsub(/\$[a-z0-9]+|\?\*/, "*", name)
+                count = split(name, parts, /[{,}]/)
+                if (count == 1) print name, function_name
+                for (i = 2; i < count; i++) print parts[1] parts[i] parts[count], function_name
+            }
+        }' libexec/{recover,move} libexec/lib/{recover,move}/*.bash
+}
+
+# list_unlisted_names: prints those that several functions use, or that stand only once, as a misspelt one does.
+list_unlisted_names() {
+    inside move <<<'printf "%s\n" "${scratch_appended[@]}" "${scratch_shared[@]}" "${scratch_returned[@]}" "${scratch_own[@]}"' >listed
+    list_scratch_names | sort | uniq -c | awk '$1 == 1 || seen[$2]++ { print $2 }' | sort -u | grep -vFx -f listed -e '*' | xargs
+}
+
+@test "scratch: a file that several functions use is listed, so a misspelt one is found" {
+    assert_equal "$(list_unlisted_names)" ""
+    sed -i '0,/awaits-disk/s//awaits-disc/' libexec/lib/recover/host.bash
+    assert_equal "$(list_unlisted_names)" awaits-disc
+}
