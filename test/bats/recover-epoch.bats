@@ -232,7 +232,7 @@ is_shown_as_lost() {
     is_shown_as_lost 1 2
     local-cluster kill 1
     local-cluster start 1
-    is_shown_as_lost 1 2
+    wait_until 20 is_shown_as_lost 1 2
     wait_until 20 locks_on 1
     with_majority 1 'find_problems "[]" ""; echo "$problems"; [[ $problems != *node-2* ]]'
     on 1 caxton remove-node node-2 --yes
