@@ -240,16 +240,16 @@ start_units() {
 # if it refuses one of its units. So this leaves out the units that systemd can't load, unless they are to stop. The others share one
 # call, which keeps their order. If that call fails and has touched none of them, each gets a call of its own.
 switch_each_unit() {
-    local unit before units=() call=(timeout "${start_seconds:-900}" systemctl "$1" --)
+    local unit before loaded=() call=(timeout "${start_seconds:-900}" systemctl "$1" --)
     local look=(systemctl show --property StateChangeTimestampMonotonic --)
     (($# > 1)) || return 0
-    mapfile -t units < <(printf '%s\n' "${@:2}" | grep -vFx -f <(systemctl show --property Id,LoadState,ActiveState -- "${@:2}" 2>/dev/null |
+    mapfile -t loaded < <(printf '%s\n' "${@:2}" | grep -vFx -f <(systemctl show --property Id,LoadState,ActiveState -- "${@:2}" 2>/dev/null |
         awk -v RS= -v verb="$1" '/LoadState=/ && !/LoadState=loaded/ && (verb != "stop" || /ActiveState=(inactive|failed)/) {
             sub(/^(.*\n)?Id=/, ""); print $1 }'))
-    ((${#units[@]})) || return 0
-    before=$("${look[@]}" "${units[@]}" 2>&1) || true
-    if "${call[@]}" "${units[@]}" || ((${#units[@]} == 1)) || [[ $("${look[@]}" "${units[@]}" 2>&1) != "$before" ]]; then return 0; fi
-    for unit in "${units[@]}"; do "${call[@]}" "$unit" || true; done
+    ((${#loaded[@]})) || return 0
+    before=$("${look[@]}" "${loaded[@]}" 2>&1) || true
+    if "${call[@]}" "${loaded[@]}" || ((${#loaded[@]} == 1)) || [[ $("${look[@]}" "${loaded[@]}" 2>&1) != "$before" ]]; then return 0; fi
+    for unit in "${loaded[@]}"; do "${call[@]}" "$unit" || true; done
 }
 
 # ---- workstations: machines with a person's certificate and no node
