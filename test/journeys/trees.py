@@ -29,6 +29,8 @@ LEFT_OUT += ["/srv/forum/db/*", "/var/lib/docker/volumes/ledger/_data/*"]
 OWN_UNITS = """backup backup-services backup-drill jobs patch renew maintenance-sample maintenance-daily maintenance-weekly
     maintenance-monthly maintenance-quarterly ca-serve gossip health-watch node service-checks settings""".split()
 LEFT_OUT += [f"/etc/systemd/system/{directory}cx-{name}.*" for name in OWN_UNITS for directory in ("", "*/")]
+# What the hand-over of a move adds to the old machine, to keep it from serving.
+OF_HAND_OVER = ["/etc/systemd/system.control*", "/etc/systemd/system/*cx-hand-over.*", "/root/.local/state/cx/runs/*/move/*"]
 ONLY_DIRECTORIES = ("/var/log/", "/var/cache/")
 # The new machine has files of its own, but none here.
 OF_SERVERS = ("/srv/", "/var/www/", "/etc/nginx/", "/etc/apache2/", "/etc/postfix/", "/etc/dovecot/", "/etc/cron", "/etc/systemd/system/")
@@ -85,6 +87,8 @@ def compare(listing, old_root, new_root, changed, started):
     for path, entry in sorted(old.items()):
         found = new.get(path)
         if found == entry or before.get(path, entry) != entry or any(os.path.lexists(aside + path) for aside in asides):
+            continue
+        if path not in before and any(fnmatch.fnmatchcase(path, pattern) for pattern in OF_HAND_OVER):
             continue
         if path in unchanged and (found[:3] == entry[:3] if found else path.startswith("/usr/")):
             continue
