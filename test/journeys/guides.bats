@@ -363,6 +363,7 @@ setup_file() {
     control "$(take_block "The first run" 4)"
     on node-1 rm /srv/files/note
     typed node-1 Backups 1 s/files/files-node-1/
+    leave_out "The recovery kit" 1 "this cluster has its kit, and ansible.bats types the block"
     leave_out "Add and remove hosts" 1 "it removes a host of the shop"
     end_guide
 }
