@@ -150,7 +150,7 @@ has_backed_up_as_root() {
     local key=$MACHINES/$1/etc/caxton/backup/sign.key
     [[ -O $key && $(on "$1" systemctl show --property ActiveState --value cx-backup cx-backup-services | xargs) == "inactive inactive" ]] &&
         on "$1" cx-backup list --json |
-        jq -e --arg since "$(date -u -r "$key" +%FT%TZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
+        jq -e --arg since "$(date -u -r "$key" +%FT%T.%3NZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
 }
 
 @test "upgrade of backups: without the package, too, a backup that is under way starts again as root" {
