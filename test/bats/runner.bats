@@ -188,6 +188,15 @@ noting() {
     assert_line --partial "every journey runs before every release"
 }
 
+@test "a journey that can't be started fails the stage" {
+    write_tests journeys/far '@test "far" { true; }'
+    install -D /dev/stdin stubs/findmnt <<<$'#!/bin/sh\necho /dev/null' # no control group can be made below it
+
+    run -1 apart "PATH=$PWD/stubs:$PATH" scripts/test journeys
+
+    assert_line --partial "test/journeys/far.bats: it could not be run"
+}
+
 @test "journeys begin with the longest, and one that the table lacks counts as longer" {
     local name
     for name in brief long new; do write_tests "journeys/$name" "$(noting "$name")"; done

@@ -1,11 +1,12 @@
 # recover/steps.bash: the table of the steps of a recovery, which the rehearsal and the move follow, too; sourced by recover/data.bash.
 #
 # A new step is a row here, and a function of that name. Each [group] runs from top to bottom. A recovery runs the groups in the order
-# of the table, and a move runs them around its own steps (move/steps.bash).
+# of the table, and a move runs them around its own steps (move/steps.bash). A step runs again after an interruption, so it must
+# do no harm twice. For a dry run, it begins with `if is_planned; then return; fi`.
 #
 #   phase     for the step's records
 #   line      own: a terminal gives it a line. folded: it is part of the one line about cx itself
-#   lone      early: the move of a lone host runs it ahead, beside the restore of the files. awaited: and this one, once those are back
+#   lone      early: the move of a lone host runs it ahead, beside the restore of the files. awaited: that move runs it once those are back
 #   only if   a function that must be true
 #
 # The indented lines below a row say more about that step:
