@@ -66,3 +66,111 @@ END
 END
     assert_output $'systemd-timesyncd:323 \nnano:323 chrony\nsystemd-timesyncd:123 chrony'
 }
+
+# note_facts: writes `facts` as a backup does. The packages would take long.
+note_facts() {
+    on_host <<<'mount -t tmpfs none /var/lib; "$lib/host-facts" look "$PWD/cache" >facts'
+}
+
+@test "each current log is there again with its owner, group and mode, also one that a package has made" {
+    need_host
+    mkdir log/{nginx,caxton}
+    install -m 660 -g nogroup /dev/null log/worker.log
+    install -m 600 -o nobody /dev/null 'log/redis\6379.log'
+    install -m 640 -g nogroup /dev/null log/nginx/access.log
+    install -m 666 /dev/null log/nginx/linked.log
+    touch log/{worker.log.1,worker.log-20270101,app-2027-01-01.log,caxton/lock}
+    note_facts
+    find log -type f -delete
+    install -m 644 /dev/stdin log/nginx/access.log <<<new
+    install -m 600 /dev/null secret
+    ln secret log/nginx/linked.log
+
+    on_host <<<'make_logs; make_logs'
+
+    run -0 find log -type f -printf '%P %u %g %m %s\n'
+    assert_equal "$(sort <<<"$output")" 'nginx/access.log root nogroup 640 4
+nginx/linked.log root root 600 0
+redis\6379.log nobody root 600 0
+worker.log root nogroup 660 0'
+}
+
+@test "of more than 1,000 logs, those that are still written are noted" {
+    need_host
+    touch -d 2020-01-01 log/a{1..1000}.log
+    touch log/z.log
+    note_facts
+    assert_equal "$(jq -c '[(.logs | length), .logs[-1].path]' facts)" '[1000,"/var/log/z.log"]'
+}
+
+@test "the stub of systemd-resolved leaves port 53 again, and the other settings for names are named" {
+    need_host
+    rm -rf host-etc/resolv.conf host-etc/systemd/resolved.conf*
+    printf '%s\n' 'nameserver 127.0.0.1' 'nameserver 192.0.2.53' 'search example.org # ours' 'options edns0' >host-etc/resolv.conf
+    install -D /dev/stdin host-etc/systemd/resolved.conf.d/ours.conf <<<$'[Resolve]\nDNS=127.0.0.1\n#Cache=no\nDNSStubListener = false'
+    note_facts
+    rm -r host-etc/systemd/resolved.conf.d
+    printf '%s\n' 'nameserver 127.0.0.53' 'search provider.example' >host-etc/resolv.conf
+
+    run -0 on_host <<'END'
+        systemctl() { install -D /dev/stdin /run/systemd/resolve/resolv.conf <<<$'nameserver 192.0.2.54\nsearch provider.example'; }
+        free_dns_port
+        free_dns_port
+        grep nameserver /etc/resolv.conf
+        mount -t tmpfs none /var/lib
+        option[rehearse]=false
+        compare_inventories 2>/dev/null
+        jq -r '.notes[]' "$scratch/comparison.json"
+END
+
+    assert_equal "$(xargs <host-etc/systemd/resolved.conf.d/ours.conf)" '[Resolve] DNSStubListener=no'
+    assert_line 'nameserver 192.0.2.54'
+    assert_output --regexp 'resolver DNS=127.0.0.1 in /etc/systemd/resolved.conf.d/ours.conf, nameserver 127.0.0.1 in [^,]*, search example.org in [^,]*$'
+    refute_output --partial provider.example
+}
+
+@test "a name server of the team gets port 53 also where only the new host has systemd-resolved" {
+    need_host
+    run -0 on_host <<'END'
+        systemctl() { :; }
+        for facts_text in '{"ports": ["80/tcp"]}' '{"ports": ["53/udp"], "inventory": {"unit": {"systemd-resolved.service": "running"}}}' '{"ports": ["53/udp"]}'; do
+            echo "$facts_text" >facts
+            echo "-$(find_stub_file)"
+        done
+END
+    assert_output $'-\n-\n-/etc/systemd/resolved.conf.d/no-stub.conf'
+}
+
+teardown() {
+    chattr -R -ia "$BATS_TEST_TMPDIR"/{host-etc/ours,host-etc/resolv.conf,log} 2>/dev/null || true
+}
+
+@test "the flags of chattr come back once nothing is missing, and those of the machine's files are named" {
+    need_host chattr
+    rm host-etc/resolv.conf
+    mkdir host-etc/ours
+    touch host-etc/{resolv.conf,ours/{'locked file',linked,plain}} log/audit.log
+    chattr +i host-etc/{resolv.conf,ours/{'locked file',linked}} || skip "this file system has no flags"
+    chattr +a log/audit.log
+    note_facts
+    teardown
+    echo 'nameserver 127.0.0.1' >kept/old/etc/resolv.conf
+    ln -sf plain host-etc/ours/linked
+    echo '{"pending": [], "done": ["files below /"]}' >recovering
+
+    run -0 on_host <<'END'
+        list() { lsattr /etc/resolv.conf /etc/ours/{locked*,plain} /var/log/audit.log | sed 's/ .*//; s/[^ia]//g' | paste -sd ,; }
+        echo '{}' >"$scratch/missing"
+        restore_flags
+        list
+        : >"$scratch/missing"
+        restore_flags
+        list
+        jq -r '.notes[]' recovering
+END
+
+    assert_line -n 0 ,,,
+    assert_line -n 1 ,i,,a
+    assert_line -n 2 --regexp ': /etc/ours/linked \(\+i\), /etc/resolv.conf \(\+i\)$'
+    assert_equal "${#lines[@]}" 3
+}

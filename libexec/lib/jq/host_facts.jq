@@ -9,6 +9,7 @@
 #   enabled      units; running: those that are meant to last, a user's own as USER/UNIT; ports: theirs, as PORT/PROTOCOL
 #   firewall     whether it drops what no rule accepts
 #   logs         {path, user, group, mode} of the logs that a recovery makes anew, empty
+#   flags        {PATH: "i", "a" or "ia"}, of chattr
 #   containers   and all that belongs to them: see container_facts.jq
 #   left_out     swap, and Docker's own state
 #   inventory    {KIND: {NAME: VALUE}} of texts: what is there, for recover/compare.jq. A kind that was looked for is never absent
@@ -78,7 +79,7 @@ def mount_value($of_units):
 
 def no_things:
     ["swap", "user", "shell", "group", "member", "password", "end", "subuid", "key", "sudo", "sshd", "firewall", "opening", "diversion", "CA",
-     "debconf", "file", "enabled", "masked", "image"] | to_object(.; {});
+     "debconf", "file", "resolver", "enabled", "masked", "image"] | to_object(.; {});
 
 [inputs | if startswith("{") then fromjson else split("\u001f") end] as $lines
 | ([$lines[] | objects] | add) as $objects
@@ -111,7 +112,8 @@ def no_things:
     $running,
     ports: ($ports | lasting_ports($running)),
     firewall: any(all_of("has")[]; .[0] == "firewall"),
-    logs: (all_of("log")[:1000] | map({path: .[4], user: .[1], group: .[2], mode: .[3]})),
+    logs: (all_of("log") | map({path: .[4], user: .[1], group: .[2], mode: .[3]}) | sort_by(.path)),
+    flags: (all_of("flag") | sort | to_object(.[0]; .[1])),
     left_out: words("left_out"),
     notes: words("note"),
     problems: (all_of("problem") | map({name: .[0], reason: .[1]}))

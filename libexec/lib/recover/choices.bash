@@ -97,6 +97,35 @@ restore_credential_key() {
     { head -c 16 "$scratch/credential.secret" && tail -c +17 "$kept/old$key"; } | install -m 0400 /dev/stdin "$key"
 }
 
+# find_stub_file: prints the file of systemd-resolved that must switch its stub off: the one that did so on the lost host. If that
+# had a name server of its own and no systemd-resolved, it is a new one.
+find_stub_file() {
+    local has_resolved=false
+    if systemctl is-active --quiet systemd-resolved 2>/dev/null; then has_resolved=true; fi
+    old_value 'first((.inventory.resolver // {} | keys[]
+            | capture("\\ADNSStubListener=no in (?<file>/etc/systemd/resolved[.]conf([.]d/[^/]+)?)\\z").file),
+        (select($has_resolved and any(.ports[]?; . == "53/udp") and (.inventory.unit["systemd-resolved.service"] | not))
+            | "/etc/systemd/resolved.conf.d/no-stub.conf"))' --argjson has_resolved "$has_resolved"
+}
+
+# free_dns_port: takes port 53 from the stub of systemd-resolved. The lost host's other settings for names may need a server that
+# does not run yet, or that only its provider has, so the comparison names those.
+free_dns_port() {
+    local file
+    file=$(find_stub_file)
+    [[ -n $file ]] || return 0
+    if ! grep -qsx DNSStubListener=no "$file"; then
+        printf '%s\n' "$(cat "$file" 2>/dev/null)" '[Resolve]' DNSStubListener=no | write_public "$file"
+    fi
+    systemctl try-restart systemd-resolved 2>/dev/null || return 0 # this host may have none
+    # systemd-resolved rewrites its own files, but not a copy of them.
+    if grep -qsE '^nameserver\s+127\.0\.0\.53\b' /etc/resolv.conf && [[ -s /run/systemd/resolve/resolv.conf ]]; then
+        mkdir -p "$kept/new/etc"
+        cp -a /etc/resolv.conf "$kept/new/etc"
+        ln -sfT /run/systemd/resolve/resolv.conf /etc/resolv.conf
+    fi
+}
+
 # ---- units
 
 # switch_units_off: those that this host's image has enabled, and that the lost host had, but had not enabled or had masked.
@@ -119,6 +148,7 @@ repeat_choices() {
     choose_authorities
     restore_module_options
     restore_credential_key
+    free_dns_port
     switch_units_off
     sync -f /etc /var/lib
     note_step_done choices

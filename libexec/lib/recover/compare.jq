@@ -242,6 +242,7 @@ def judge($host):
     elif .kind == "sshd" then judge_sshd($host)
     elif .kind == "package" then judge_package($host)
     elif .kind == "debconf" then judge_answer($host)
+    elif .kind == "resolver" and .is then detail
     else note end;
 
 # ---- a host.json of 0.5.0

@@ -56,6 +56,7 @@ give_up_without_kit() {
         widen_machine
         read_descriptions
         start_host_units
+        restore_flags
     fi
     release_work
     echo '[]' >"$scratch/backups.json"

@@ -17,7 +17,7 @@ caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 
-for file in machine places keys name numbers accounts packages choices mounts login units containers compare; do
+for file in machine places keys name numbers accounts packages choices logs flags mounts login units containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done

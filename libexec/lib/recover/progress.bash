@@ -277,6 +277,7 @@ note_claim() { change_progress 'del(.awaits_claim)'; }
 # ---- for the result
 
 add_note() { change_progress '.notes = ((.notes // []) - [$name] + [$name])' "$1"; }
+drop_note() { change_progress '.notes = (.notes // []) - [$name]' "$1"; }
 note_previous_path() { change_progress '.previous += [$name]' "$1"; }
 
 # note_previous: remembers where the last restore has put what this host had before.

@@ -120,7 +120,7 @@ install_packages         host     own     -        -               install the p
 [files]  # in the same case. A move may fetch the files of the services beside these
 put_files_back           host     own     -        -               put the files back
     keeps all packages until .packages, .inventory.debconf               # the other packages
-    keeps choices until .inventory | .CA, .file, .enabled, .masked       # what the team had switched off, or told Debian's programs
+    keeps choices until .inventory | .CA, .file, .enabled, .masked, .resolver  # what the team had switched off, or told Debian's programs
 restore_mounts           host     own     -        -               mount shares and directories
 restore_login            host     own     -        -               try and restore the settings of the login
     keeps settings of sshd
@@ -156,6 +156,7 @@ verify_cluster_health    finish   folded  -        -               check the clu
 revoke_lost_owners       finish   folded  -        -               revoke the owners' certificates of the lost host
     moving revoke the owners' certificates of the old host
     notes owners
+restore_flags            finish   folded  -        puts_rest_back  set the flags of chattr
 start_backups            finish   folded  -        -               start backups
     notes backups                 # this is the last step
 TABLE

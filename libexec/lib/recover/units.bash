@@ -105,19 +105,9 @@ release_service() {
     release_units "${units[@]}"
 }
 
-# make_log PATH USER GROUP MODE: the directory may be a user's, who may put links there at any time. In the backups of earlier
-# releases, that user may have forged all four. So the file is made elsewhere, and moved into a directory that is held open.
-make_log() (
-    [[ $1 == /var/log/* && $4 =~ ^[0-7]{1,3}$ && ! -e $1 ]] && cd -P -- "${1%/*}" && [[ $PWD == "${1%/*}" ]] &&
-        install -o "$2" -g "$3" -m "$4" /dev/null "$scratch/new-log" && mv -nT -- "$scratch/new-log" "${1##*/}"
-)
-
 # apply_settings: does what a boot or an install script would do with the restored files.
 apply_settings() {
-    local path user group mode
-    while IFS=$'\t' read -r path user group mode; do
-        make_log "$path" "$user" "$group" "$mode" 2>/dev/null || true # the account may be a directory service's
-    done < <(old_value '.logs[] | [.path, .user, .group, .mode] | @tsv')
+    make_logs
     quietly ldconfig || true
     if [[ -s /etc/locale.gen ]]; then quietly locale-gen --keep-existing || true; fi
     repeat_choices
