@@ -47,6 +47,11 @@ take_inventory() {
     done
 }
 
+# take_fresh_inventory: the judge needs no rights of the new host before the recovery.
+take_fresh_inventory() {
+    on node-2 bash -s <"$drawn/inventory" >"$seen/fresh/inventory"
+}
+
 # note_output TIME NAME PART COMMAND…: a daemon may still be starting, so a failure gets further tries.
 note_output() {
     local file=$seen/$1/$3.$4 status deadline=$((SECONDS + 60))
@@ -59,14 +64,20 @@ note_output() {
     echo "exit $status" >>"$file"
 }
 
-# observe NAME TIME: the parts mostly wait, so they do that side by side.
-observe() {
+# observe_parts NAME TIME: the parts mostly wait, so they do that side by side. Only this machine's address and card become words, so
+# those of the lost one still differ.
+observe_parts() {
     local part pid pids=()
     for part in $PARTS; do
         { note_output "$2" node-9 "$part" visit "10.0.0.${1##*-}" && note_output "$2" "$1" "$part" look; } 3>&- &
         pids+=($!)
     done
     for pid in "${pids[@]}"; do wait "$pid"; done
+    sed -Ei "s/\b10\.0\.0\.${1##*-}\b/OWN-ADDRESS/g; s/\b$(<"$MACHINES/$1.card")\b/OWN-CARD/g" "$seen/$2"/*.{visit,look}
+}
+
+observe() { # NAME TIME
+    observe_parts "$@"
     take_inventory "$@"
 }
 
@@ -105,8 +116,8 @@ hand_server_over() {
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
     follow_advice
-    take_inventory node-2 fresh
-    as_admin "$recover_command --yes" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
+    take_fresh_inventory
+    as_admin "$recover_command --yes --new-address" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
     note_tree
     code=$(as_user node-1 'sudo caxton move --hand-over --yes --force' 2>"$seen/hand-over.log" </dev/null | tee "$seen/hand-over.jsonl" | jq -ers 'last.code') ||
         fail "$(tail -n 5 "$seen"/hand-over.{jsonl,log})"
@@ -132,8 +143,8 @@ validate_result() {
 # named a part that differs.
 recover_and_judge() {
     local status=0 further
-    [[ -e $seen/fresh/inventory ]] || take_inventory node-2 fresh
-    as_admin "$recover_command --yes" >"$BATS_FILE_TMPDIR/recovery" 2>"$seen/recovery.log" </dev/null || status=$?
+    [[ -e $seen/fresh/inventory ]] || take_fresh_inventory
+    as_admin "$recover_command --yes --new-address" >"$BATS_FILE_TMPDIR/recovery" 2>"$seen/recovery.log" </dev/null || status=$?
     cp "$BATS_FILE_TMPDIR/recovery" "$seen/recovery.jsonl"
     echo "$status" >"$seen/status"
     tail -n 1 "$seen/recovery.jsonl" | jq 'del(.detail, .phase, .run_id, .status, .step, .time)' >"$seen/result.json"

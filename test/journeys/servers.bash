@@ -2,6 +2,7 @@
 #
 # node-1 is the old server, with the sudo user `ops`. node-2 is the new one, where `admin` has the number 1000. node-9 is the
 # storage and the visitor. All reach Debian's mirror. They begin as a bare Debian, but $IMAGE can give node-2 another kind of base-disk.
+# The card of the cloud image is ens3, and that of the others eth0.
 #
 # A server is made of the parts that $PARTS names. A part is a script in parts/, which knows nothing of cx. Root runs its commands:
 #
@@ -9,6 +10,8 @@
 #   client          once on the visitor: installs the programs that `visit` needs
 #   visit ADDRESS   on the visitor: uses the server, and prints what must be the same after a recovery. Fails if anything does not work
 #   look            on the server: the same, for what a visitor can't see
+#
+# What they print may have the server's own address and card: the judge gets a word for each in their place.
 #
 # Two comments of a part are for the programs in drawn/:
 #
@@ -60,6 +63,7 @@ new_bare_machine() {
     disk=$("$CX_ROOT/test/journeys/base-disk" "${3:-${CX_DEBIAN:-trixie}}" "${4:-bare}" 2>"$log") || fail "$(tail -n 20 "$log")"
     overlay_disk "$1" "$disk"
     spare_kernel "$1"
+    if [[ ${4-} == cloud ]]; then echo ens3; else echo eth0; fi >"$MACHINES/$1.card"
     ssh-keygen -q -t ed25519 -N '' -f "$MACHINES/$1/etc/ssh/ssh_host_ed25519_key"
     boot_machine "$1" "10.0.0.${1##*-}"
     wait_until 60 is_up "$1"

@@ -7,10 +7,15 @@ All parts are dealt to twelve seeds, so the seeds 1 to 12 have each part once. T
 import hashlib
 import re
 import sys
+from functools import partial
 from pathlib import Path
 
 IMAGES = ("bare", "cloud", "ufw")
 SEEDS_IN_ROUND = 12
+# These stay where they are when new parts change the deal: server-drawn.bats names four seeds by a part, and they must end with 0.
+KEPT_SEEDS = {"containers": 1, "mail": 2, "docker-databases": 4, "pg-second": 9, "last-drop": 11}
+# Each of these ends a recovery with 1. They share a server, so that the eleven others must end with 0.
+TOGETHER = ("last-drop", "broken-site")
 PARTS = Path(__file__).resolve().parent.parent / "parts"
 
 
@@ -30,16 +35,25 @@ def shuffle_key(*words):
 
 def deal(takes, round_number):
     hands = [[] for _ in range(SEEDS_IN_ROUND)]
+    kept = KEPT_SEEDS if round_number == 0 else {}
     big = sorted(part for part in takes if "big" in takes[part])
-    for place, part in enumerate(big[:SEEDS_IN_ROUND]):
-        hands[(place + round_number) % SEEDS_IN_ROUND].append(part)
-    # A part that takes much is dealt early, while it still finds room.
-    for part in sorted(takes.keys() - big[:SEEDS_IN_ROUND], key=lambda part: (-len(takes[part]), shuffle_key(round_number, part))):
-        free = [place for place, hand in enumerate(hands) if not any(takes[part] & takes[other] for other in hand)]
+
+    def turn(part):
+        """Deals a part that takes much early, while it still finds room. A big one is built first."""
+        return part not in big, part not in kept, -len(takes[part]), shuffle_key(round_number, part)
+
+    def rank(part, place):
+        if part in big:
+            return place + 1 != kept.get(part), place + 1 in kept.values(), (place - big.index(part) - round_number) % SEEDS_IN_ROUND
+        return place + 1 != kept.get(part), len(hands[place]), shuffle_key(round_number, part, place)
+
+    for part in sorted(takes.keys() - TOGETHER[1:], key=turn):
+        group = TOGETHER if part in TOGETHER else (part,)
+        taken = set().union(*(takes[each] for each in group))
+        free = [place for place, hand in enumerate(hands) if not any(taken & takes[other] for other in hand)]
         if not free:
             raise ValueError(f"the part {part} clashes with each of the {SEEDS_IN_ROUND} servers")
-        *_, place = min((len(hands[place]), shuffle_key(round_number, part, place), place) for place in free)
-        hands[place].append(part)
+        hands[min(free, key=partial(rank, part))] += group
     return hands
 
 

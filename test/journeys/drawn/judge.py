@@ -24,8 +24,9 @@ from typing import NamedTuple
 
 from draw import SEEDS_IN_ROUND, read_header
 
-# The parts that may end a recovery with 1, each with its reason.
+# The parts that may end a recovery with 1, each with its reason. What they lose must be named as missing, and not only in a note.
 MAY_BE_MISSING = {
+    "broken-site": "its application needs a file in /var/cache, which no backup has",
     "last-drop": "a hook of ifupdown loads its firewall, and the settings of the network belong to the machine",
 }
 
@@ -115,6 +116,12 @@ def find_fault(difference, statements, status):
     return "ONLY A NOTE" if difference.is_loss and status != 1 else None
 
 
+def find_faults(differences, result, further, status):
+    said, missing = list_statements(result, further), list_statements({"missing": result.get("missing", [])}, "")
+    # Another part may have caused the exit status 1, so that is no proof for a part that is known to get lost.
+    return {each: find_fault(each, missing if each.is_loss and each.part in MAY_BE_MISSING else said, status) for each in differences}
+
+
 def list_lost(title, parts, result, status):
     """Lists what a known seed has not brought back. For a new seed it is enough that the recovery says so."""
     seed = re.match(r"seed (\d+)\b", title)
@@ -141,9 +148,8 @@ def main(directory, title, image, *parts):
     result, status = json.loads(read("result.json")), int(read("status"))
     inventories = [read_inventory(Path(directory, time, "inventory")) for time in ("before", "fresh", "after")]
     outputs = {(part, command): (read(f"before/{part}.{command}"), read(f"after/{part}.{command}")) for part in parts for command in ("visit", "look")}
-    statements = list_statements(result, read("differences"))
     differences = list_differences(inventories, outputs, {part: read_header(part, "named-by") for part in parts})
-    faults = {each: find_fault(each, statements, status) for each in differences}
+    faults = find_faults(differences, result, read("differences"), status)
     rights = [{tuple(line.split("\t", 2)) for line in read(f"{time}/rights").splitlines()} for time in ("before", "after")]
     faults |= dict.fromkeys(list_gains(*rights, list_judged_accounts(*inventories[:2])), "GAINED")
     faults |= dict.fromkeys(list_lost(title, parts, result, status), "NOT BACK")

@@ -5,6 +5,7 @@ import re
 import unittest
 
 from draw import IMAGES, draw, read_header, read_parts
+from judge import MAY_BE_MISSING
 
 MADE_UP = {f"big{n}": {"big", "80"} for n in range(6)} | {f"web{n}": {"80"} for n in range(6)} | {f"small{n}": set() for n in range(24)}
 
@@ -31,8 +32,18 @@ class Draw(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "the part late"):
             draw({f"web{n}": {"80", "443"} for n in range(12)} | {"late": {"80"}}, 1)
 
-    def test_the_seed_of_the_release_check_has_the_containers(self):
-        self.assertIn("containers", draw(read_parts(), 1)[1])
+    def test_the_seeds_of_the_release_check_keep_their_titles_with_further_parts(self):
+        titles = {1: ("bare", "containers"), 2: ("cloud", "mail"), 4: ("bare", "docker-databases"), 9: ("ufw", "pg-second")}
+        for further, (seed, (image, part)) in itertools.product(({}, {"a": set()}, {"a": {"big", "docker", "postgresql"}}), titles.items()):
+            drawn = draw(read_parts() | further, seed)
+            self.assertEqual(drawn[0], image)
+            self.assertIn(part, drawn[1])
+            self.assertFalse(MAY_BE_MISSING.keys() & drawn[1])
+
+    def test_only_one_server_of_a_round_may_end_with_1(self):
+        takes = read_parts()
+        for first in range(1, 120, 12):
+            self.assertEqual(sum(bool(MAY_BE_MISSING.keys() & draw(takes, seed)[1]) for seed in range(first, first + 12)), 1)
 
     def test_no_pattern_of_a_part_matches_everything(self):
         for part in read_parts():

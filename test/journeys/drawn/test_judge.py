@@ -2,7 +2,7 @@
 
 import unittest
 
-from judge import find_fault, list_differences, list_gains, list_judged_accounts, list_lost, list_statements
+from judge import Difference, find_fault, find_faults, list_differences, list_gains, list_judged_accounts, list_lost, list_statements
 
 NAME, NGINX, TIMER = ("host", "name"), ("running", "nginx.service"), ("unit", "fstrim.timer")
 PORT, REACHABLE, OPS = ("port", "80/tcp"), ("reachable", "80/tcp"), ("user", "ops")
@@ -68,6 +68,12 @@ class Judge(unittest.TestCase):
     def test_a_recovery_speaks_in_three_places_but_not_in_its_commands(self):
         result = {"missing": [{"what": "a", "reason": "b", "command": "c"}], "notes": ["d"]}
         self.assertEqual(list_statements(result, "e\nf\n"), ["a: b", "d", "e", "f"])
+
+    def test_a_note_does_not_explain_the_broken_site(self):
+        site = Difference("visit broken-site", "", "gallery", True, "broken-site")
+        firewall, gallery = {"what": "firewall", "reason": "it is off"}, {"what": "site gallery", "reason": "it answers 500"}
+        self.assertEqual(find_faults([site], {"missing": [firewall], "notes": ["Point gallery at this host."]}, "", 1), {site: "NOT SAID"})
+        self.assertEqual(find_faults([site], {"missing": [firewall, gallery]}, "", 1), {site: None})
 
     def test_a_known_seed_must_come_back_unless_a_listed_part_explains_what_it_lacks(self):
         docker, firewall = {"what": "unit docker.service", "reason": "it does not run"}, {"what": "firewall", "reason": "it is off"}
