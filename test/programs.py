@@ -32,7 +32,7 @@ OPTIONAL = {
     "pg_conftool", "pg_ctl", "pg_createcluster", "mariadb", "mariadbd", "mariadb-dump", "mariadb-install-db", "my_print_defaults",
     "mariadb-tzinfo-to-sql", "podman", "ufw", "cc",
     "chattr", "debconf-communicate", "systemd-escape", "python3",  # every Debian that a recovery or a journey runs on has them
-    "nginx", "sshd", "iptables", "netfilter-persistent",  # asked about their own settings, where a host has them
+    "nginx", "sshd", "iptables", "ipset", "netfilter-persistent",  # asked about their own settings, where a host has them
     "debconf-set-selections", "postconf", "mailq", "ssh-keygen",  # run on the machines of test/journeys
 }
 

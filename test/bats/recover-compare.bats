@@ -11,7 +11,7 @@ server='{version: 1, release: {id: "debian", version: "13"}, hostname: "shop", f
     enabled: ["nginx.service"], running: ["nginx.service"], accounts: [{name: "ops", uid: 1000}], packages: [{name: "nginx"}], containers: [], mounts: [],
     inventory: {name: {"host name": "shop"}, user: {ops: "1000", admin: "1001"}, group: {}, member: {}, password: {ops: "locked"}, end: {}, key: {},
         shell: {ops: "/usr/sbin/nologin"}, package: {nginx: "chosen"}, enabled: {"nginx.service": ""}, masked: {}, unit: {"nginx.service": "running"},
-        port: {"80/tcp": "public nginx.service"}, container: {}, mount: {}, swap: {}, firewall: {}, opening: {},
+        port: {"80/tcp": "public nginx.service"}, container: {}, mount: {}, swap: {}, reach: {},
         sshd: {passwordauthentication: "no", permitrootlogin: "without-password"}}}'
 
 # judge ROWS: each row has a change of the lost host, a change of the new one, and the verdict, with ` | ` between them. A change is a
@@ -74,9 +74,6 @@ setup() {
 .mount["/boot/efi"] = "disk" | . | same
 .swap["/swapfile"] = "" | . | note
 .swap["/swapfile"] = "" | .swap["/dev/sda2"] = "" | same
-. | .firewall.iptables = "policy" | firewall
-. | (.firewall.iptables, .opening["80/tcp in iptables"]) = "policy" | note
-(.firewall.iptables, .opening["80/tcp in iptables"]) = "policy" | .firewall.iptables = "policy" | opening 80/tcp in iptables
 . | HOST (.inventory.name[], .named_data[0]) = "node-2" | host name
 . | del(.user.ops) | user ops
 .member["ops in sudo"] = "" | . | member ops in sudo
@@ -84,9 +81,8 @@ setup() {
 }
 
 @test "compare: whatever lets more people in is missing, but the new image's own accounts and keys are a note" {
-    judge '.firewall.iptables = "last rule" | . | firewall
-.firewall.iptables = "policy" | (.firewall.iptables, .opening["5432/tcp in iptables"]) = "policy" | opening 5432/tcp in iptables
-. | .port["25/tcp"] = "public exim4.service" | port 25/tcp
+    judge '. | .port["25/tcp"] = "public exim4.service" | port 25/tcp
+. | .port["25/tcp"] = "public exim4.service"|.reach["25/tcp IPv4"] = "shut" | note
 . | .port["25/tcp"] = "local exim4.service" | note
 .port[] = "local nginx.service" | . | port 80/tcp
 . | .sshd.passwordauthentication = "yes" | sshd passwordauthentication
@@ -136,23 +132,43 @@ HOST (.release.version, .inventory["unit", "enabled"]["php8.2-fpm.service"]) = "
 HOST del(.inventory) | del(.user.admin) | same
 HOST del(.inventory) | del(.user.admin, .unit[], .port[]) | port 80/tcp, unit nginx.service
 HOST del(.inventory) | del(.user.admin) + {port: {"80/tcp": "local x", "25/tcp": "public x"}, end: {ops: "1"}} | same
-HOST del(.inventory) + {firewall: true} | . | firewall
-HOST del(.inventory) | .firewall.iptables = "policy" | firewall
-HOST del(.inventory) | . + {firewall: {iptables: "policy"}, port: {"80/tcp": "local nginx.service"}} | note
-HOST del(.inventory) | del(.user.admin) + {firewall: {iptables: "last rule"}} | same
 HOST del(.inventory) + {mounts: [{path: "/srv", kind: "network", in_fstab: true}]} | . | mount /srv'
 }
 
-@test "inventory: a firewall drops by its policy or by its last rule, and has the ports that it accepts" {
-    local table=$'table inet filter {\n\tchain input {\n\t\ttype filter hook input priority filter; policy POLICY;\n\t\ttcp dport { 22, 80 } accept\n\t\tLAST\n\t}\n}'
-    list() { awk -v program=iptables -f "$lib/firewall-$1.awk" | cut -d $'\x1f' -f 2- | sort | tr '\037\n' ':,'; }
-    assert_equal "$(sed 's/POLICY/drop/; s/LAST/udp dport 53 accept/' <<<"$table" | list nftables)" \
-        "firewall:nftables inet filter:policy,$(printf 'opening:%s in nftables inet filter,' 22/tcp 53/udp 80/tcp)"
-    assert_regex "$(sed 's/POLICY/accept/; s/LAST/counter reject with icmpx admin-prohibited/' <<<"$table" | list nftables)" '^firewall:[^,]*:last rule,'
-    assert_equal "$(sed 's/POLICY/accept/; s/LAST/ip saddr 192.0.2.1 drop/' <<<"$table" | list nftables)" ""
+@test "compare: a port that strangers reach on only one host is missing, and one that could not be tried is a note" {
+    local port='.reach["80/tcp IPv4"]' six='.reach["80/tcp IPv6"]' other='.reach["other IPv4"]' database='.inventory.reach["5432/tcp IPv4"]'
+    judge "$port = \"shut\" | $port = \"open\" | firewall
+$port = \"open\" | $port = \"shut\" | firewall
+$port = \"shut\" | $port = \"shut\" | same
+$port = \"shut\" | $port = \"unknown\" | note
+$port = \"unknown\" | $port = \"open\" | note
+$port = \"unknown\" | $port = \"shut\" | note
+$port = \"unknown\" | $port = \"unknown\" | note
+$port = \"shut\" | $port = \"shut\"|$six = \"open\" | firewall
+$port = \"open\" | $port = \"open\"|$six = \"shut\" | same
+($port, $six) = \"open\" | $port = \"open\" | same
+$other = \"shut\" | $other = \"open\" | firewall
+$other = \"open\" | $other = \"shut\" | detail
+$port = \"open\"|.port[] = \"public login\" | $port = \"shut\"|.port[] = \"public login\" | same
+HOST $database = \"open\" | HOST $database = \"shut\"|.has_ufw = true | detail
+HOST $database = \"open\" | HOST $database = \"shut\" | firewall
+HOST $database = \"open\"|.has_ufw = true | HOST $database = \"shut\"|.has_ufw = true | firewall"
+}
 
-    table=$'-P INPUT ACCEPT\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\n-A DOCKER -p tcp -m tcp --dport 81 -j ACCEPT'
-    assert_equal "$(list iptables <<<"$table")" ""
-    assert_equal "$(list iptables <<<"$table"$'\n-A INPUT -j DROP')" \
-        "firewall:iptables:last rule,opening:22/tcp in iptables,opening:80/tcp in iptables,"
+@test "compare: the firewall in a backup of 0.5.0 or 0.6.0 is missing only where that is sure" {
+    local none='HOST del(.inventory.reach, .inventory.user.admin)|.inventory += {firewall: {}, opening: {}}' earliest='HOST del(.inventory)'
+    local drops=$none'|.firewall = true|.inventory.firewall.iptables = "policy"'
+    local accepts=$drops'|.inventory.opening["80/tcp in iptables"] = ""'
+    # new OTHER PORT: what strangers reach here
+    new() { echo "HOST .firewall = (\"$1\" == \"shut\")|del(.inventory.user.admin)|.inventory.reach = {\"other IPv4\": \"$1\", \"80/tcp IPv4\": \"$2\"}"; }
+    judge "$earliest | $(new open open) | same
+$earliest | $(new shut shut) | firewall
+$earliest + {firewall: true} | $(new open open) | firewall
+$earliest + {firewall: true} | $(new shut open) | same
+$none | $(new open shut) | note
+$accepts | $(new shut open) | same
+$accepts | $(new shut shut) | note
+$drops | $(new shut shut) | same
+$drops | $(new shut open) | note
+$drops | $(new open open) | firewall"
 }

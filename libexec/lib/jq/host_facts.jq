@@ -7,7 +7,7 @@
 #   packages     {name, version, bytes}, with is_auto and is_held where they hold. sourceless: the names whose files are saved
 #   own_sources  {uri, suite, component}: Debian's. keys: {PATH: BASE64}, of the other sources
 #   enabled      units; running: those that are meant to last, a user's own as USER/UNIT; ports: theirs, as PORT/PROTOCOL
-#   firewall     whether it drops what no rule accepts
+#   firewall     whether it shuts a port that nobody uses to strangers. has_ufw: whether ufw is on
 #   logs         {path, user, group, mode} of the logs that a recovery makes anew, empty
 #   flags        {PATH: "i", "a" or "ia"}, of chattr
 #   containers   and all that belongs to them: see container_facts.jq
@@ -78,7 +78,7 @@ def mount_value($of_units):
     else (if .in_fstab then "fstab" elif .path | IN($of_units[]) then "unit" else "by hand" end) + " \(.source)" end;
 
 def no_things:
-    ["swap", "user", "shell", "group", "member", "password", "end", "subuid", "key", "sudo", "sshd", "firewall", "opening", "diversion", "CA",
+    ["swap", "user", "shell", "group", "member", "password", "end", "subuid", "key", "sudo", "sshd", "reach", "diversion", "CA",
      "debconf", "file", "resolver", "enabled", "masked", "image"] | to_object(.; {});
 
 [inputs | if startswith("{") then fromjson else split("\u001f") end] as $lines
@@ -111,7 +111,8 @@ def no_things:
     $enabled,
     $running,
     ports: ($ports | lasting_ports($running)),
-    firewall: any(all_of("has")[]; .[0] == "firewall"),
+    firewall: any(all_of("has")[]; .[0] == "reach" and (.[1] | startswith("other ")) and .[2] == "shut"),
+    has_ufw: (words("ufw") != []),
     logs: (all_of("log") | map({path: .[4], user: .[1], group: .[2], mode: .[3]}) | sort_by(.path)),
     flags: (all_of("flag") | sort | to_object(.[0]; .[1])),
     left_out: words("left_out"),

@@ -16,6 +16,8 @@
 # Each kind has a rule, which gets {kind, name, was, is}, with null for what a host lacks. It gives lack(…), note, detail, or nothing
 # for what is the machine's. A kind without a rule is a note, so a new one in the inventory needs nothing here.
 
+include "firewall" {search: "./"};
+
 def lack($reason; $command): . + {level: "missing", $reason, $command};
 def note: .level = "note";
 def detail: .level = "detail";
@@ -68,6 +70,7 @@ def judge_port($host):
           lack("the lost host listened there, and nothing does here"; "start what listened there\(.was | word(1) | in_brackets)") + {is_awaited: true}
       elif .was == "somewhere" then empty
       elif .was and (.is | startswith("local")) then lack("others could reach it on the lost host, and here only this host can"; "let \($owner) listen on this host's address")
+      elif [$host.new.reach["\(.name) IPv4", "\(.name) IPv6"] | values] | unique == ["shut"] then note
       elif .was then lack("only the lost host itself could reach it, and here others can"; $close)
       elif (.is | startswith("public") and (is_passing_port($host) | not) and ($owner | IN("ssh.service", "init.scope") | not)) and (.name | endswith("/tcp")) then
           lack("others can reach this port, on which the lost host did not listen"; $close)
@@ -112,32 +115,6 @@ def judge_mount($host):
     else note end;
 
 def judge_swap($host): if .was and ($host.new.swap | length) == 0 then note else empty end;
-
-# ---- the firewall
-
-# A host.json of 0.5.0 does not say who could reach a port, so this host does.
-def served_ports($host):
-    [$host.old.port | to_entries[] | if .value == "somewhere" then .value = ($host.new.port[.key] // "") else . end
-        | select(.value | (startswith("local") or is_machine_port($host) or is_passing_port($host)) | not).key];
-
-def judge_firewall($host):
-    .name as $rules
-    | if .is == null then
-          (if any($host.new.firewall | keys[]; $host.old.firewall[.] == null) then note
-           else lack("the lost host dropped what no rule allowed, and this one does not";
-                     "load its rules; those that did not come back are in \($host.kept)/old/etc, such as in nftables.conf, iptables, ufw or network") end)
-      elif .was then empty
-      else [served_ports($host)[] | select($host.new.opening["\(.) in \($rules)"] == null)] as $shut
-          | if $shut == [] then note
-            else lack("only this host has these rules, and they may shut \($shut | join(", "))";
-                      "open these ports, or switch that firewall off. If it is ufw: sudo ufw allow \($shut[0])") end
-      end;
-
-def judge_opening($host):
-    (.name | split(" in ")) as [$port, $rules]
-    | if $host.old.firewall[$rules] == null or $host.new.firewall[$rules] == null then empty
-      elif .is then lack("the lost host's firewall did not accept this port, and this one does"; "remove that rule")
-      else lack("the lost host's firewall accepted this port, and this one does not"; "add that rule") end;
 
 # ---- who may log in
 
@@ -231,8 +208,7 @@ def judge($host):
     elif .kind == "volume" then judge_volume($host)
     elif .kind == "mount" then judge_mount($host)
     elif .kind == "swap" then judge_swap($host)
-    elif .kind == "firewall" then judge_firewall($host)
-    elif .kind == "opening" then judge_opening($host)
+    elif .kind | IN("reach", "firewall", "opening") then empty # firewall.jq compares these as a whole
     elif .kind | IN("user", "group") then judge_number($host)
     elif .kind == "member" then judge_member($host)
     elif .kind | IN("password", "shell", "end") then judge_login($host)
@@ -249,7 +225,7 @@ def judge($host):
 
 def to_object(name; value): map({key: name, value: value}) | from_entries;
 
-# It has only the units and ports that were meant to last, and one bit about the firewall. So what only this host has of those is
+# It has only the units and ports that were meant to last. So what only this host has of those is
 # no known difference. It does not say whose a port is: 323 is chrony's own, which may have stayed behind.
 def from_earlier($new):
     def with_own($kind): ($new[$kind] // {}) + .;
@@ -262,13 +238,11 @@ def from_earlier($new):
      container: (.containers | to_object(.name; (if .is_running then "running" else "stopped" end)
                                                 + if .host_config.RestartPolicy.Name == "no" then " once" else "" end)),
      mount: (.mounts | to_object(.path; if .kind == "disk" then "disk" elif .type == "tmpfs" then "memory"
-                                        else (if .in_fstab then "fstab" else "by hand" end) + " \(.source)" end)),
-     firewall: (if .firewall | not then $new.firewall | with_entries(select(.value != "policy"))
-                elif $new.firewall == {} then {rules: "policy"} else $new.firewall end)};
+                                        else (if .in_fstab then "fstab" else "by hand" end) + " \(.source)" end))};
 
 # ---- the words
 
-def title: if .kind == "firewall" then .kind elif .name == .kind or .kind == "name" then .name else "\(.kind) \(.name)" end;
+def title: if .name == .kind or .kind == "name" then .name else "\(.kind) \(.name)" end;
 def change: "\(.is), was \(.was)";
 
 def line:
@@ -287,10 +261,12 @@ def notes:
       (map(select(.is == null)) | sentence("Only the lost host had"; .name)),
       (map(select(.was == null)) | sentence("Only this host has"; .name));
 
-.new.inventory as $new
+compare_firewalls as $firewall
+| .new.inventory as $new
 | (.old.inventory // (.old | from_earlier($new))) as $old
 | ($new | {unit, enabled, masked, package} | map_values(. // {} | keys | to_object(without_numbers; true))) as $new_shapes
 | (. + {$old, $new, $new_shapes, is_other_release: (.old.release != .new.release)}) as $host
 | [$old | keys[] as $kind | (.[$kind] + $new[$kind] | keys[]) as $name
     | {$kind, $name, was: $old[$kind][$name], is: $new[$kind][$name]} | select(.was != .is) | judge($host)]
 | {missing: (map(select(.level == "missing") | {what: title, reason, command, is_awaited}) | unique_by([.what, .reason])), notes: [notes], details: map(line)}
+| .missing += $firewall.missing | .notes += $firewall.notes | .details += $firewall.details

@@ -17,7 +17,7 @@ caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 
-for file in machine places keys name numbers accounts packages choices logs flags mounts login units containers compare; do
+for file in machine places keys name numbers accounts packages choices logs flags mounts login firewall units containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done
@@ -123,7 +123,7 @@ confirm_rest() {
     if puts_rest_back && ! has_consent; then
         say "this host gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
             "Root will run what is among them, also what an intruder has left; after a break-in, use$([[ ${0##*/} != move ]] || echo " caxton recover") --data-only"
-        if is_ufw_of_image; then say "this host's firewall, ufw, lets only ssh in, and the lost host did not use it: it will be switched off"; fi
+        announce_ufw
         warn_of_numbers
         if can_ask && ! ${option[yes]}; then option[same_name]=true; fi
         confirm "Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"

@@ -7,7 +7,6 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-firewall_units=(nftables netfilter-persistent ufw)
 login=() # the arguments of login-trial
 is_by_ssh=false
 
@@ -184,7 +183,7 @@ restore_login() {
     local path reason="" settings=() rules=() new_files=()
     ! is_planned && [[ -s $kept/tried ]] || return 0
     while IFS= read -r path; do
-        if [[ $path == /etc/@(ufw/*|default/ufw) ]] && is_ufw_on_only_here; then continue; fi # set_up_firewall decides
+        if [[ $path == /etc/@(ufw/*|default/ufw) ]] && is_ufw_on_only_here; then continue; fi # this host's ufw stays on
         if [[ $path == /etc/@(nftables*|iptables/*|ufw/*|default/ufw) ]]; then rules+=("$path"); else settings+=("$path"); fi
     done < <(list_untried)
     mapfile -t new_files < <(list_new_sshd_files)
@@ -201,44 +200,6 @@ restore_login() {
         if [[ -d /run/systemd/system ]]; then systemctl try-restart ssh.service 2>/dev/null || true; fi # there may be none
     fi
     if grep -qFx /etc/ssh/sshd_config "$kept/tried"; then note_sshd_settings_judged; fi
-}
-
-# ---- the firewall
-
-# is_ufw_of_image: ufw is on, and lets only ssh in, as some images come. The lost host did not use it. With any other rule, it is
-# a person's choice.
-is_ufw_of_image() {
-    grep -qsx ENABLED=yes /etc/ufw/ufw.conf && type -P ufw >/dev/null || return 1
-    [[ $(old_value '.firewall and any(.packages[]; .name == "ufw")') == false ]] || return 1
-    ! ufw show added | grep '^ufw ' | grep -vEx 'ufw (allow|limit) (22|22/tcp|ssh|OpenSSH)' >/dev/null
-}
-
-start_firewalls() {
-    local unit
-    [[ -d /run/systemd/system ]] || return 0
-    for unit in "${firewall_units[@]}"; do
-        systemctl is-enabled --quiet "$unit" 2>/dev/null || continue
-        systemctl restart "$unit" || true # the comparison names it
-    done
-}
-
-# replace_ufw: it stays in force where the lost host had a firewall that is not back.
-replace_ufw() {
-    quietly ufw disable || true # the comparison names it
-    start_firewalls
-    if [[ $(old_value .firewall) == true && $(read_facts inventory | jq .firewall) != true ]]; then
-        quietly ufw --force enable || true
-    else
-        add_note "This host's ufw let only ssh in, and is off now, since the lost host did not use it. To use it, allow your ports, and run: sudo ufw enable"
-    fi
-}
-
-# set_up_firewall: a step. It comes before Docker, whose rules nftables.conf would flush.
-set_up_firewall() {
-    step_has_work firewall || return 0
-    switch_each_unit restart systemd-{modules-load,sysctl}.service 2>/dev/null # a container has neither
-    if is_ufw_of_image; then replace_ufw; else start_firewalls; fi
-    note_step_done firewall
 }
 
 # ---- for the result

@@ -27,8 +27,10 @@ from draw import SEEDS_IN_ROUND, read_header
 # The parts that may end a recovery with 1, each with its reason. What they lose must be named as missing, and not only in a note.
 MAY_BE_MISSING = {
     "broken-site": "its application needs a file in /var/cache, which no backup has",
-    "last-drop": "a hook of ifupdown loads its firewall, and the settings of the network belong to the machine",
+    "last-drop": "a hook of ifupdown loads its firewall, and belongs to the machine. Only an image's ufw keeps its port shut",
 }
+# An image's ufw keeps these shut, and a note is enough for that.
+DATABASE_PORTS = ("3306/tcp", "5432/tcp", "5433/tcp", "6379/tcp", "11211/tcp")
 
 
 class Difference(NamedTuple):
@@ -71,6 +73,8 @@ def compare_inventories(before, fresh, after):
         if kind == "reachable" and ("port", name) in before.keys() ^ after.keys():
             continue  # the port's own difference says it
         is_loss = kind in ("running", "port", "reachable", "mount") and new is None
+        if kind == "reachable" and name in DATABASE_PORTS and ("unit", "ufw.service") in fresh:
+            is_loss = False
         yield Difference(f"{kind} {name}", f"{old or 'none'} -> {new or 'none'}", pattern_for(kind, name, old), is_loss)
 
 
