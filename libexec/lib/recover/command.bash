@@ -64,6 +64,7 @@ next_line() {
     printf 'sudo caxton recover'
     if $was_data_only || ${option[data_only]}; then printf ' --data-only'; fi
     if has_rest_backup || ${option[same_name]}; then printf ' --same-name'; fi
+    if ${option[new_address]}; then printf ' --new-address'; fi
     if ${option[no_settings]}; then printf ' --no-settings'; fi
     for key in kit repo credentials_file ca_passphrase_file at as_of; do
         [[ -z ${option[$key]} ]] || printf ' --%s %q' "${key//_/-}" "${option[$key]}"
@@ -82,7 +83,7 @@ make_result() {
         {lost, node_id, changed: (($dry | not) and ($is_new or $restored != [])), missing: $missing,
          restored: [$restored[] | .id as $id | .created_at = ([$backups[0][] | select(.id == $id).created_at] | first) | . + $sizes[$id // ""]],
          $lacks, held: (($dry | not) and $state[0].held_since != null), given_up: ($state[0].given_up // []),
-         previous: ($state[0].previous // []), notes: ($state[0].notes // []),
+         previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes // []),
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
         add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")"

@@ -166,7 +166,7 @@ make_container() {
     if read -r image image_name < <(jq -r '.image as $id | .request.Image | select(length < 12 or (inside($id) | not)) | "\($id) \(.)"' <<<"$1"); then
         name_image "$image" "$image_name"
     fi
-    jq .request <<<"$1" | tell_docker "containers/create?name=$name" || return
+    jq .request <<<"$1" | replace_in_text "$(list_replacements | sed -nE '/^[0-9.]+=|:/p')" | tell_docker "containers/create?name=$name" || return
     for network in $(jq -r '.connects | keys[]' <<<"$1"); do
         if ! jq --arg network "$network" '.connects[$network]' <<<"$1" | tell_docker "networks/$network/connect"; then
             docker rm -- "$name" &>/dev/null

@@ -5,6 +5,7 @@
 #
 #   old/        files of the lost host: of its machine, of its programs, and what did not fit
 #   new/        what this host had in the place of a restored file
+#   originals/  restored files as they were before they got this host's address
 #   host.json   what the backup has noted of the lost host (jq/host_facts.jq)
 #   work/       the lost host's /etc and dpkg, until the recovery has ended
 # shellcheck shell=bash
@@ -17,7 +18,7 @@ caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 
-for file in machine places keys name numbers accounts packages choices logs flags mounts login firewall units containers compare; do
+for file in machine places keys address name numbers accounts packages choices logs flags mounts login firewall units containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done
@@ -75,6 +76,7 @@ look_at_rest() {
     fetch_facts "$facts"
     [[ $(old_value .version) == 1 ]] || give_up invalid "backup $backup_id was made by a newer cx" "install that release on this host"
     if wants_same_name || ${option[rehearse]}; then option[same_name]=true; fi
+    if wants_new_address; then option[new_address]=true; fi
     if ${option[data_only]}; then
         ! has_consent || give_up exists "--data-only: this recovery has begun to put all files back" "begin again on an empty host"
         rest_mode=aside
@@ -125,7 +127,8 @@ confirm_rest() {
             "Root will run what is among them, also what an intruder has left; after a break-in, use$([[ ${0##*/} != move ]] || echo " caxton recover") --data-only"
         announce_ufw
         warn_of_numbers
-        if can_ask && ! ${option[yes]}; then option[same_name]=true; fi
+        if can_ask && ! ${option[yes]}; then option[same_name]=true option[new_address]=true; fi
+        offer_new_address
         confirm "Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"
         option[yes]=true
     elif [[ -n $1 ]]; then
@@ -159,6 +162,7 @@ finish_host() {
     if [[ -s $kept/tried ]]; then restore_login; fi # a service's directories may have such files
     report_refusals
     report_unwritten
+    report_old_address
 }
 
 # reopen_changed_steps: the old host goes on after the first step of a move.
@@ -179,6 +183,7 @@ keep_facts() {
     mv -T "$kept/host.json.new" "$kept/host.json"
     facts=$kept/host.json
     if ${option[same_name]}; then note_same_name; fi
+    if ${option[new_address]}; then note_new_address; fi
     if puts_rest_back; then note_consent; fi
     note_disks
 }
@@ -220,17 +225,6 @@ put_rest_aside() {
     note_service_done "$rest"
 }
 
-# list_old_address: prints the files that have an address of the lost machine. A search of large data would take hours.
-list_old_address() {
-    local addresses=()
-    mapfile -t addresses < <(list_lost_addresses | sed 's/^/-e\n/')
-    ((${#addresses[@]})) || return 0
-    timeout 60 find /etc /usr/local /var/spool/cron /opt /root /home /srv /var/www /var/cache/bind /var/lib -xdev \
-        \( -path '/var/lib/caxton*' -o -path /etc/caxton -o -path "${kept%/*}" -o -path /var/lib/dpkg -o -path '*/.local/state/cx' \
-        -o -name .git \) -prune \
-        -o -type f -size -1024k -exec grep -lIwF "${addresses[@]}" {} + 2>/dev/null || true
-}
-
 # note_old_files: says what a person may have to look at.
 note_old_files() {
     add_note "Files of the old machine, such as those of its disks and network, are in $kept/old. What they replaced here is in $kept/new."
@@ -239,12 +233,4 @@ note_old_files() {
     fi
     note_numbers
     note_rescue_user
-    note_old_address
-}
-
-note_old_address() {
-    list_old_address >"$kept/old-address"
-    if [[ -s $kept/old-address ]]; then
-        add_note "These files have the old address $(list_lost_addresses | paste -sd ' ') (all: $kept/old-address): $(name_some <"$kept/old-address")"
-    fi
 }

@@ -60,14 +60,16 @@ find_loss() {
 
 # find_stranger FILE: prints an address or a network card that it names, and that only the old machine had.
 find_stranger() {
-    local text name
+    local text name listened
     [[ $1 != /etc/sysctl* ]] || return 0 # a key of an absent interface is ignored
     text=$(sed 's/#.*//' "$kept/old$1" 2>/dev/null) || return 0
-    for name in $(grep -oP '(?<![-\w])(eth\d+|en[ops]\d\w*|enx[0-9a-f]{12})(?![-\w*+])' <<<"$text") \
-        $(! has_rest_backup || old_value '.addresses[] | select(.is_own).interface' | grep -owFf - <(echo "$text")); do
+    name=$(list_uses_in_text "$(list_lost_values)" <"$kept/old$1" | sed -n '1s/\t.*//p')
+    [[ -z $name ]] || { echo "the old machine's $name" && return; }
+    for name in $(has_rest_backup || grep -oP '(?<![-\w])(eth\d+|en[ops]\d\w*|enx[0-9a-f]{12})(?![-\w*+])' <<<"$text"); do
         on_network ip link show dev "$name" &>/dev/null || { echo "the interface $name" && return; }
     done
-    for name in $(list_lost_addresses | grep -owFf - <(echo "$text")) $(grep -oiP '^\s*ListenAddress\s+\K[\d.]+(?=:|\s*$)' <<<"$text"); do
+    listened=$(grep -oiP '^\s*ListenAddress\s+\K[\d.]+(?=:|\s*$)' <<<"$text") || return 0
+    for name in $listened; do
         [[ $name == @(0.0.0.0|127.*) ]] || on_network ip -o address | grep -qwF -- "$name" ||
             { has_rest_backup && [[ $(old_value 'any(.addresses[]; .address == $name and (.is_own | not))' --arg name "$name") == true ]]; } ||
             { echo "the address $name" && return; }
@@ -182,6 +184,7 @@ is_ufw_on_only_here() {
 restore_login() {
     local path reason="" settings=() rules=() new_files=()
     ! is_planned && [[ -s $kept/tried ]] || return 0
+    replace_in_untried_files
     while IFS= read -r path; do
         if [[ $path == /etc/@(ufw/*|default/ufw) ]] && is_ufw_on_only_here; then continue; fi # this host's ufw stays on
         if [[ $path == /etc/@(nftables*|iptables/*|ufw/*|default/ufw) ]]; then rules+=("$path"); else settings+=("$path"); fi
@@ -210,6 +213,9 @@ report_refusals() {
     while IFS=$'\t' read -r path reason; do
         if grep -qFx -- "$path" "$kept/tried"; then
             state="was not restored" advice="compare it with ${kept}/old$path, and take over what you need"
+            if ! ${option[new_address]} && [[ -f $kept/old$path && -n $(list_uses_in_text "$(pair_lost_values | sed '/=$/d')" <"$kept/old$path") ]]; then
+                advice="to put in this host's address and card: $recover_line --new-address; or $advice"
+            fi
         else
             [[ -e $path ]] || continue
             state="is in force" reason="only this host has it, so sshd may allow more than on the lost host; $reason"

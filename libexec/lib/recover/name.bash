@@ -10,18 +10,12 @@ list_hosts_files() {
     printf '%s\n' /etc/cloud/templates/hosts.debian.tmp[l] /etc/host[s]
 }
 
-# list_lost_addresses: prints the addresses of the old machine that this one does not have.
-list_lost_addresses() {
-    has_rest_backup || return 0
-    old_value '[.addresses[] | select(.is_own).address] - [$here[].addr_info[].local] | .[]' --argjson here "$(on_network ip -j address)"
-}
-
 # read_old_hosts FILE: prints the entries of the old /etc/hosts. A name of the old machine's own address gets this one's.
 read_old_hosts() {
     [[ -f $1 ]] || return 0
-    awk -v lost=" $(list_lost_addresses | xargs) " -v here="$(hostname -I | cut -d ' ' -f 1)" '{sub(/[ \t]*[#\r].*/, "")}
+    awk -v pairs=" $(pair_lost_values | xargs)" -v here="$(hostname -I | cut -d ' ' -f 1)" '{sub(/[ \t]*[#\r].*/, "")}
         NF < 2 {next}
-        index(lost, " " $1 " ") {$1 = here ? here : "127.0.0.1"}
+        (at = index(pairs, " " $1 "=")) {new = substr(pairs, at + length($1) + 2); sub(/ .*/, "", new); $1 = new ? new : here ? here : "127.0.0.1"}
         {print}' "$1"
 }
 

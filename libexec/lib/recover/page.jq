@@ -37,7 +37,7 @@ def commands:
 (.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is recovered or moved."),
 (describe_owners | plain),
 (select(.open_ports | length > 0) | "Open ports: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
-(select(.addresses and .changed and (.held | not)) | "", "What is left to you:",
+(select((.addresses or .missing == []) and .changed and (.held | not)) | {names: [], addresses: []} + . | "", "What is left to you:",
     "- Unless this host has the old address, point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
     "- Keep the old server off: it would run your cron lines twice.",
     (.old_disk | strings | "- \(.)"),

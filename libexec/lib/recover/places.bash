@@ -185,7 +185,7 @@ restore_service_files() {
         add_note "Files of the old machine, such as those of its disks and network, are in $kept/old."
     fi
     restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" "${rights[@]}" && note_obstacles &&
-        merge_old_files
+        merge_old_files && replace_in_service_files "$1"
 }
 
 # ---- what could not go in its place

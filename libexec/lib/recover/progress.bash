@@ -26,6 +26,8 @@
 #   held_since         no job or agent starts while it is there (lib/config/recovery.h)
 #   lacks_consent      nobody could be asked about the rest of the host
 #   same_name          this host is to get the name of the lost one
+#   new_address        its settings are to get this host's address and network card
+#   awaits_restart     they have got those after programs had started
 #   given_up           the names of --give-up
 #   disks              {PATH: ready or attached}, as each further disk was first seen
 #   filled_mounts      where this recovery has mounted something that has data
@@ -34,6 +36,7 @@
 #   refused, told      {PATH: reason} for settings that would lock the caller out, and the paths that a result has shown
 #   lost_owners        [{name, serial}] of the owners' certificates that cx had left on the lost host
 #   previous, notes    for the result
+#   address_notes      the same, but each run replaces them
 #   move_options       of the first step of a move, which has prepared this host
 #   code, awaits_claim   of its last step: the hand-over's code; nothing is stored yet, so the old host may still take the move back
 #
@@ -73,7 +76,7 @@ has_preparation() { may_change_system && [[ -e $preparation ]]; }
 
 # read_preparation: prints what holds for newer backups, too. keep_facts reopens the steps whose facts have changed.
 read_preparation() {
-    jq '{kept, same_name, disks, filled_mounts, sources_aside, refused, told, previous, move_options, held_since: (now | todate),
+    jq '{kept, same_name, new_address, disks, filled_mounts, sources_aside, refused, told, previous, move_options, held_since: (now | todate),
          installed: (select(any(.done[]; . == "files below /") | not).installed // null),
          done: [.done[] | select(IN($ARGS.positional[]))]}
         | del(.[] | nulls)' "$preparation" --args "${kept_entries[@]}"
@@ -176,6 +179,9 @@ is_service_pending() { is_entry_pending "service $1"; }
 is_service_done() { is_entry_done "service $1"; }
 note_service_done() { set_entry_done "service $1"; }
 
+# has_started_services: a run has come past the start of the services.
+has_started_services() { ask_progress 'any(.done[]?; startswith("service "))'; }
+
 is_part_back() { is_entry_done "$2 of $1"; }
 note_part_back() { set_entry_done "$2 of $1"; }
 
@@ -226,6 +232,11 @@ note_lack_of_consent() { change_progress '.lacks_consent = true'; }
 was_begun_data_only() { ask_progress .data_only; }
 wants_same_name() { ask_progress .same_name; }
 note_same_name() { change_progress '.same_name = true'; }
+wants_new_address() { ask_progress .new_address; }
+note_new_address() { change_progress '.new_address = true'; }
+needs_restart() { ask_progress .awaits_restart; }
+note_restart_needed() { change_progress '.awaits_restart = true'; }
+note_restart_done() { change_progress 'del(.awaits_restart)'; }
 
 is_rest_pending() { is_service_pending "$rest"; }
 is_rest_given_up() { is_given_up "$rest"; }
@@ -257,6 +268,9 @@ note_refusal() {
 
 list_refused_paths() { jq -r '.refused // {} | keys[]' "$recovering"; }
 
+# forget_refusals PATHS: one on each line.
+forget_refusals() { change_progress 'del(.refused[($name / "\n")[]])' "$1"; }
+
 # list_refusals: prints each path and its reason, with a tab between them.
 list_refusals() { jq -r '.refused // {} | to_entries[] | [.key, .value] | @tsv' "$recovering"; }
 
@@ -278,6 +292,7 @@ note_claim() { change_progress 'del(.awaits_claim)'; }
 
 add_note() { change_progress '.notes = ((.notes // []) - [$name] + [$name])' "$1"; }
 drop_note() { change_progress '.notes = (.notes // []) - [$name]' "$1"; }
+set_address_notes() { change_progress '.address_notes = $name / "\n"' "$1"; }
 note_previous_path() { change_progress '.previous += [$name]' "$1"; }
 
 # note_previous: remembers where the last restore has put what this host had before.

@@ -82,6 +82,9 @@ scratch_own=(
     works              # the ways to log in that worked before the old settings were tried
     inventory.json     # the facts of this host
     comparison.json    # how it differs from the lost one
+    as-restored        # a file that is to get the new address
+    with-new-address   # the same with that address
+    address-notes      # what the result says of the files with the old address
     checks             # the results of a rehearsal's checks
     failing            # those of them that fail
 

@@ -113,6 +113,7 @@ take_settings            cluster  folded  awaited  -               take the sett
 replace_storage_key      cluster  own     -        -               replace a refused key of the storage
 
 [packages]  # if the rest of the host goes back in its place. The units stay off until [units]
+restart_with_new_address host     own     -        needs_restart   restart what has read the old address
 hold_units               host     folded  -        -               keep cron and the units off
 install_packages         host     own     -        -               install the packages
     keeps packages until .packages, .inventory.diversion                 # those that apt can install before the files are back
@@ -122,6 +123,7 @@ put_files_back           host     own     -        -               put the files
     keeps all packages until .packages, .inventory.debconf               # the other packages
     keeps choices until .inventory | .CA, .file, .enabled, .masked, .resolver  # what the team had switched off, or told Debian's programs
 restore_mounts           host     own     -        -               mount shares and directories
+take_new_address         host     own     -        replaces_values put this host's address into the settings
 restore_login            host     own     -        -               try and restore the settings of the login
     keeps settings of sshd
 set_up_firewall          host     own     -        -               set up the firewall
@@ -167,6 +169,7 @@ fold_end=take_settings fold_title="restore cx itself, with its certificates and 
 is_ca_lost() { [[ $lost != host ]]; }
 is_rehearsal() { ${option[rehearse]}; }
 takes_old_name() { ${option[same_name]} && [[ $rest_mode != unconfirmed ]]; }
+replaces_values() { ${option[new_address]}; }
 
 is_step_wanted() { [[ ${condition_of_step[$1]} == - ]] || "${condition_of_step[$1]}"; }
 
