@@ -117,9 +117,12 @@ are_all_alive() {
     done
     set_up_watched_server
     take_new_host
+    on node-4 bash -c 'echo 10.0.0.1 orders >>/etc/hosts; echo DATABASE=10.0.0.3 >/opt/orders.env'
 
     move_with_orders --node-id node-1
 
+    assert_json '[.old_addresses, .other_hosts[].files]' '[["10.0.0.1"],[],["/etc/hosts"]]'
+    output="$(tail -n 1 "$BATS_FILE_TMPDIR/preparation")" assert_json '[.other_hosts[].files]' '[[],["/etc/hosts"]]'
     assert_all_orders node-2
     wait_until 60 are_all_alive 10.0.0.{2,3,4}
     run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
@@ -127,7 +130,8 @@ are_all_alive() {
     new_bare_machine node-5 ops
     install_cx node-5
     as_user node-5 'umask 077; cat >recovery-kit.age; echo "correct horse" >passphrase' <"$BATS_FILE_TMPDIR/kit"
-    as_user node-5 "$move_command --node-id node-3" >&2
+    run -0 --separate-stderr as_user node-5 "$move_command --node-id node-3"
+    output=${lines[-1]} assert_json '.other_hosts[] | select(.node_id == "node-4").files' '["/opt/orders.env"]'
     as_user node-3 'echo late >note; sudo caxton move --hand-over --yes' </dev/null | as_user node-5 'sudo caxton move --finish -' >&2
 
     assert_equal "$(as_user node-5 'cat note')" late

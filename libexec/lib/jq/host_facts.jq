@@ -5,6 +5,7 @@
 #   swap_files   {path, bytes}
 #   addresses    {address, interface, is_own}. is_own: of the machine, not of a VPN or of containers
 #   address_uses {value, path}: settings that name an own address or its card, as of the last day. Earlier releases have none
+#   names        that DNS may lead to this host, as find-names prints them
 #   packages     {name, version, bytes}, with is_auto and is_held where they hold. sourceless: the names whose files are saved
 #   own_sources  {uri, suite, component}: Debian's. keys: {PATH: BASE64}, of the other sources
 #   enabled      units; running: those that are meant to last, a user's own as USER/UNIT; ports: theirs, as PORT/PROTOCOL
@@ -104,6 +105,7 @@ def no_things:
     swap_files: (all_of("swap_file") | map({path: .[0], bytes: (.[1] | tonumber)}) | unique),
     addresses: (all_of("address") | map({address: .[0], interface: .[1], is_own: (.[2] == "own")})),
     address_uses: (all_of("address_use") | map({value: .[0], path: .[1]})),
+    names: words("dns_name"),
     packages: (all_of("package") | map((.[0] + if IN(.[1]; $architecture, "all") then "" else ":\(.[1])" end) as $name
         | {$name, version: .[2], bytes: ((.[4] // "0" | tonumber) * 1024)}
           + (if $auto[$name] then {is_auto: true} else {} end) + (if .[3] == "hold" then {is_held: true} else {} end))),

@@ -1,10 +1,14 @@
 # The result of a command of `caxton move`, for a person at the terminal.
 include "owners" {search: "../recover"};
+include "others" {search: "../recover"};
 def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?") | gsub("lost host"; "old host"); # the texts of a recovery may come from a backup
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 
 def behind($title): .stays_behind // [] | select(length > 0) | $title, (.[] | "  \(.what | plain)\(if .bytes then ", \(.bytes | size)" else "" end)");
 def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)");
+def others:
+    (select(.old_addresses | length > 0) | "The old server has \(.old_addresses | join(" and ")), and this one has \(.addresses | join(" and "))."),
+    describe_other_hosts, describe_records | plain;
 
 if .stage == "asking" then
     behind("No backup has these, so they stay behind:"),
@@ -15,6 +19,7 @@ else "", (
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (.notes[] | plain), missing("This does not fit yet:"),
+        others, (.names | select(length > 0) | "These names must lead here after the move. Lower their TTL in DNS now:", "  \(.[] | plain)"),
         "Change the fetched files only on the old server, or after the move: each step fetches them again.",
         "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
     elif .stage == "handed_over" then
@@ -39,6 +44,7 @@ else "", (
         (.old_disk | strings), "Erase the old server as soon as you know that nothing is missing here.",
         "", behind("These have stayed behind, on the old server:"),
         (select(.vpn != []) | "Both machines now have the keys of \(.vpn | map(plain) | join(", ")). Stop that on the old one."),
+        others,
         "Now point \(if .names == [] then "the old server's names" else "these names" end) at \(.addresses | join(" and "))\(if .names == [] then "." else ":" end)",
         "  \(.names[] | plain)"
     end)

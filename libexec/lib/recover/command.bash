@@ -4,6 +4,8 @@
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/others.bash"
 
 option+=([kit]="" [passphrase_file]="" [node_id]="" [at]="" [as_of]="" [repo]="" [credentials_file]="" [advertise_addr]="" [bind_addr]=""
     [api_addr]="" [data_dir]="" [cert_dir]="" [log_dir]="" [run_dir]="" [seed]="" [identity]="" [trusted_key]=""
@@ -87,24 +89,6 @@ make_result() {
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
         add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")"
-}
-
-# list_site_names: prints the names of the sites that this host serves, and of those that it watches at its old address.
-list_site_names() {
-    local name
-    {
-        "$lib/find-websites" 2>/dev/null | cut -d ' ' -f 1 || true # a broken server is among what is missing
-        for name in $(list_watched "$(planned_value data_dir)-settings/current" | sed -E 's,^[a-z]+://([^/:?]*).*,\1,' | grep '[a-z]\.[a-z]'); do
-            if [[ $lost == cluster ]] || timeout 3 getent ahosts "$name" | grep -wFf <(list_lost_addresses) >/dev/null; then echo "$name"; fi
-        done
-    } | sort -u
-}
-
-# add_addresses: adds to the result on stdin the names that DNS must lead here, and this host's addresses.
-add_addresses() {
-    jq -c --arg names "$(list_site_names)" --argjson here "$(ip -j address show scope global)" \
-        --argjson routes "$({ ip -4 -j route show default && ip -6 -j route show default; } | jq -s add)" '
-        . + {names: ($names / "\n"), addresses: [$here[] | select(.ifname | IN($routes[]?.dev)).addr_info[].local | strings]}'
 }
 
 # tell_of_terminal: before work that may take hours.

@@ -1,5 +1,6 @@
 # The result of `caxton recover`, for a person at the terminal. $dry: it was a dry run.
 include "owners" {search: "./"};
+include "others" {search: "./"};
 def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?"); # names and reasons may come from a backup
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 def time: "\(.[:19] | sub("T"; " ")) UTC";
@@ -38,7 +39,8 @@ def commands:
 (describe_owners | plain),
 (select(.open_ports | length > 0) | "Open ports: \(.open_ports | map(tostring) | join(", ")). For a firewall, see /usr/share/doc/cx/doc/install.md#ports"),
 (select((.addresses or .missing == []) and .changed and (.held | not)) | {names: [], addresses: []} + . | "", "What is left to you:",
-    "- Unless this host has the old address, point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
+    "- Unless this host has the old address\(.old_addresses // [] | map(" \(plain)") | join(" or")), point \(if .names == [] then "your names" else .names | map(plain) | join(", ") end) at \(.addresses | join(" and ") | if . == "" then "it" else . end) in DNS.",
+    (describe_records, describe_other_hosts | plain | if startswith(" ") then . else "- \(.)" end),
     "- Keep the old server off: it would run your cron lines twice.",
     (.old_disk | strings | "- \(.)"),
     (select(.missing == []) | "- Delete the kit and any file with its passphrase here. Keep a copy elsewhere: to restore from an earlier backup, you need it as --kit FILE.",

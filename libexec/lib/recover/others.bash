@@ -1,0 +1,115 @@
+# recover/others.bash: finds who else knows this host by its old address: DNS, and the other hosts of the cluster; sourced by
+# recover/command.bash. others.jq has the words for it.
+# shellcheck shell=bash
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+# ask_others FILTER [OPTION…]: as old_value, with the functions of others.jq. Without a backup of the rest of the host, the input is {}.
+ask_others() {
+    if has_rest_backup; then cat "$facts"; else echo '{}'; fi | jq -rc -L "$lib/recover" "${@:2}" "include \"others\"; $1"
+}
+
+# list_old_addresses: prints the addresses that this host has lost. Without a backup of the rest, only that of the node is known.
+list_old_addresses() {
+    local address
+    if has_rest_backup; then
+        list_lost_addresses
+        return
+    fi
+    address=$(jq -r '.advertise_addr // ""' "$scratch/host.json")
+    if [[ $address =~ ^([0-9.]+|\[[0-9a-f:]+\]):[0-9]+$ ]] && ! is_own_address "$address"; then host_of_address "$address"; fi
+}
+
+# find_settings: prints the directory of the cluster's settings. The first command of a move has only the planned ones.
+find_settings() {
+    local settings
+    settings=$(planned_value data_dir)-settings/current
+    if [[ -e $settings ]]; then echo "$settings"; else echo "$scratch/planned"; fi
+}
+
+# ---- DNS
+
+# list_watched_names: prints the names of the sites that the cluster watches at this host's old address.
+list_watched_names() {
+    local name
+    for name in $(list_watched "$(find_settings)" | sed -E 's,^[a-z]+://([^/:?]*).*,\1,' | grep '[a-z]\.[a-z]'); do
+        if [[ $lost == cluster ]] || timeout 3 getent ahosts "$name" | grep -wFf <(list_old_addresses) >/dev/null; then echo "$name"; fi
+    done
+}
+
+# list_site_names: prints the names that DNS must lead here. A backup of an earlier release has none, so the restored files are asked.
+list_site_names() {
+    local paths=()
+    mapfile -t paths < <(ask_others paths_of_proxies)
+    {
+        ask_others '.names[]?, names_of_containers'
+        if [[ $(ask_others 'has("names")') == false ]]; then "$lib/find-names"; fi
+        if ((${#paths[@]})); then "$lib/find-names" "${paths[@]}"; fi
+        list_watched_names
+    } | sort -u
+}
+
+list_new_addresses() {
+    { ip -4 -j route show default && ip -6 -j route show default; } | jq -rs --argjson here "$(ip -j address show scope global)" '
+        add as $routes | $here[] | select(.ifname | IN($routes[]?.dev)).addr_info[].local | strings'
+}
+
+# ---- the other hosts
+
+# search_host NODE ADDRESS…: the host may have an earlier release, so it gets the search on stdin.
+search_host() {
+    local remote_stdin=$scratch/search.tar
+    tar -c -C "$lib" -f "$remote_stdin" find-address address.awk
+    run_dir="" CX_REMOTE_TIMEOUT=120 as_workstation on_node "$1" bash -ec 'directory=$(mktemp -d)
+        trap "rm -r \"\$directory\"" EXIT
+        tar -x --no-same-owner -C "$directory"
+        bash "$directory/find-address" --with-machine "$@"' find-address "${@:2}"
+}
+
+# search_other_hosts ADDRESS…: prints {node_id, files} for each other member, or {node_id, reason} if it could not be asked.
+search_other_hosts() {
+    local name names answers=$scratch/searched
+    names=$(plan_value '.living[].node_id')
+    [[ -z $names ]] || as_workstation true # it may renew the certificate, which the searches must not do all at once
+    at_once "$answers" "$names" search_host "$@"
+    for name in $names; do
+        if [[ $(<"$answers/$name.status") == 0 ]]; then
+            head -n 1000 "$answers/$name" | cut -f 2- | jq -Rcn --arg name "$name" '{node_id: $name, files: ([inputs] | unique)}'
+        else
+            jq -Rcs --arg name "$name" '{node_id: $name, reason: (ltrimstr("\($name): ") | rtrimstr("\n"))}' "$answers/$name.reason"
+        fi
+    done
+    plan_value 'select(.lost != "cluster").others[] | {node_id: ., reason: "it is down"} | tojson'
+}
+
+# search_for_moved_members: prints those that came back at another address before this host did, with its files that have the old one.
+search_for_moved_members() {
+    local name old new
+    while read -r name old new; do
+        { "$lib/find-address" --with-machine "$old" || true; } | cut -f 2- | jq -Rcn --arg name "$name" --arg old "$old" --arg new "$new" \
+            '{node_id: $name, old_address: $old, address: $new, files: [inputs]} | select(.files != [])'
+    done < <(jq -r -L "$lib/recover" --slurpfile host "$scratch/host.json" 'include "others"; moved_members($host[0].members)' "$scratch/recovery.json")
+}
+
+# search_settings ADDRESS…: prints the files of the cluster's settings that have one of them.
+search_settings() {
+    (cd "$(find_settings)" && find . -type f \( -path './services/*' -o -path './policies/*' -o -path './files/*' \) -printf '%P\0' |
+        LC_ALL=C xargs -0r awk -v mode=files -v "values=$*" -f "$lib/address.awk") 2>/dev/null | cut -f 2- | sort -u || true
+}
+
+# add_addresses: adds to the result on stdin this host's old and new addresses, and what must follow them.
+add_addresses() {
+    local old=() hosts="" moved="" settings="" dns
+    {
+        mapfile -t old < <(list_old_addresses)
+        if may_change_system && ! is_dry_run; then
+            ((${#old[@]} == 0)) || hosts=$(search_other_hosts "${old[@]}") settings=$(search_settings "${old[@]}")
+            moved=$(search_for_moved_members)
+        fi
+        dns=$(ask_others 'judge_dns($names / "\n"; $old / " "; $new / "\n")' --rawfile names <(printf %s "$(list_site_names)") \
+            --arg old "${old[*]}" --arg new "$(list_new_addresses)")
+    } </dev/null
+    jq -c --slurpfile dns <(echo "$dns") --slurpfile hosts <(echo "$hosts") --slurpfile moved <(echo "$moved") --arg settings "$settings" \
+        '. + $dns[0] + {other_hosts: $hosts, moved_members: $moved, settings_with_old_address: ($settings / "\n")}'
+}
