@@ -113,7 +113,6 @@ take_settings            cluster  folded  awaited  -               take the sett
 replace_storage_key      cluster  own     -        -               replace a refused key of the storage
 
 [packages]  # if the rest of the host goes back in its place. The units stay off until [units]
-restart_with_new_address host     own     -        needs_restart   restart what has read the old address
 hold_units               host     folded  -        -               keep cron and the units off
 install_packages         host     own     -        -               install the packages
     keeps packages until .packages, .inventory.diversion                 # those that apt can install before the files are back
@@ -140,6 +139,7 @@ restore_all_services     finish   own     -        -               restore and s
     moving start the services
 
 [units]
+restart_with_new_address host     own     -        needs_restart   restart what has read the old address
 start_host_units         host     own     -        puts_rest_back  start the units and cron
 
 [comparison]
