@@ -14,7 +14,7 @@ setup() {
 
 find_websites() {
     run --separate-stderr timeout 60 bwrap --dev-bind / / --bind etc /etc --ro-bind /etc/alternatives /etc/alternatives --bind run /run \
-        "$CX_ROOT/libexec/lib/find-websites"
+        "$CX_ROOT/libexec/lib/find-websites" "$@"
 }
 
 use_nginx() {
@@ -86,4 +86,12 @@ END
     find_websites
     assert_success
     assert_output "$(printf '%s\n' 'main.example 80' {crm,www.crm}.example\ {8090,8091}\ 127.0.0.1:3003 'blog.example 80 /run/blog.sock')"
+}
+
+@test "websites: --listen names the address of a site that has only one" {
+    use_nginx
+    echo 'server { listen 192.0.2.1; listen [::1]:443 ssl; listen [::]:81; listen 0.0.0.0:82; listen 83; server_name a.example; }
+        server { server_name b.example; }' >etc/nginx/sites-enabled/a
+    find_websites --listen
+    assert_output "$(printf 'a.example %s\n' 192.0.2.1:80 '[::1]:443' '*:81' '*:82' '*:83')"$'\nb.example *:80'
 }

@@ -36,6 +36,19 @@ END
     assert_json .inventory.port '{"3000/tcp":"public login"}'
 }
 
+@test "host facts: the status warns of a server in a login, without its command, and only one of cron is meant to last" {
+    run -0 facts_of <<'END'
+port|tcp|7080|/system.slice/cron.service|0.0.0.0
+listener|7080/tcp|ada|python3|python3 -m http.server 7080|true
+port|tcp|7081|/user.slice/user-1000.slice/session-3.scope|0.0.0.0
+listener|7081/tcp|bob|java|java -jar game.jar --password secret|true
+port|tcp|6010|/user.slice/user-1000.slice/session-3.scope|127.0.0.1
+listener|6010/tcp|bob|sshd-session|sshd-session: bob@pts/0|true
+END
+    assert_json '.listeners | map_values(.is_lasting)' '{"7080/tcp":true,"7081/tcp":null}'
+    assert_json '.notes | map([test("java of bob"), test("secret|ada|sshd")])' '[[true,false]]'
+}
+
 @test "host facts: a timer does not get the type of the service before it" {
     # shellcheck source=/dev/null
     source <(sed -n '/^describe_units()/,/^}/p' "$CX_ROOT/libexec/lib/host-facts")

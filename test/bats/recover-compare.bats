@@ -58,6 +58,8 @@ setup() {
 . | del(.port[]) | port 80/tcp
 . | .port[] = "local nginx.service" | port 80/tcp
 .port["3000/tcp"] = "public login" | . | note
+HOST .inventory.port["7080/tcp"] = "public cron.service"|.listeners["7080/tcp"] = {user: "ada", command: "bot"} | . | note
+HOST .inventory.port["7080/tcp"] = "public cron.service"|.listeners["7080/tcp"] = {user: "ada", command: "bot", is_lasting: true} | . | port 7080/tcp
 .port["68/udp"] = "public networking.service" | . | same
 .container.db = "running" | .container.db = "stopped" | container db
 .volume["/data of db"] = "/full" | .volume["/data of db"] = "/new" | volume /data of db

@@ -10,6 +10,8 @@
 #   own_sources  {uri, suite, component}: Debian's. keys: {PATH: BASE64}, of the other sources
 #   enabled      units; running: those that are meant to last, a user's own as USER/UNIT; ports: theirs, as PORT/PROTOCOL
 #   firewall     whether it shuts a port that nobody uses to strangers. has_ufw: whether ufw is on
+#   listeners    {PORT/PROTOCOL: {user, program, command}} of logins and of cron; with is_lasting if cron is meant to start it again
+#   worked       the sites and checks that have worked in the last day: see what_works.jq
 #   logs         {path, user, group, mode} of the logs that a recovery makes anew, empty
 #   flags        {PATH: "i", "a" or "ia"}, of chattr
 #   containers   and all that belongs to them: see container_facts.jq
@@ -74,6 +76,18 @@ def port_value:
       + ([$group / "/" | .[] | select(test("\\.(service|scope)$"))][-1] // "kernel"
          | if test("^(session|tmux-spawn)-") then "login" elif test("^(docker|libpod)-") then "container" else . end);
 
+# Leaves out sshd, which listens for the tunnels of a login.
+def listeners($owners):
+    map(select($owners[.[0]] and (.[2] | startswith("sshd") | not)))
+    | to_object(.[0]; {user: .[1], program: .[2], command: .[3]}
+                      + if .[4] == "true" and ($owners[.[0]] | endswith(" cron.service")) then {is_lasting: true} else {} end);
+
+# Every host shows this note, so it leaves out the commands, which may have passwords.
+def warn_of_logins:
+    [.inventory.port as $owners | .listeners | to_entries[] | select($owners[.key] | endswith(" login"))
+     | "\(.value.program) of \(.value.user) (port \(.key))" | gsub("`"; "?")]
+    | select(length > 0) | "After a reboot or a recovery, nothing would start what runs in a login: \(.[:5] | join(", ")). If it must last, give it a unit.";
+
 # What has made a mount, unless it is a disk or only memory.
 def mount_value($of_units):
     if .kind == "disk" then "disk" elif .type | IN("tmpfs", "ramfs") then "memory"
@@ -119,6 +133,7 @@ def no_things:
     has_ufw: (words("ufw") != []),
     logs: (all_of("log") | map({path: .[4], user: .[1], group: .[2], mode: .[3]}) | sort_by(.path)),
     flags: (all_of("flag") | sort | to_object(.[0]; .[1])),
+    worked: $objects.worked,
     left_out: words("left_out"),
     notes: words("note"),
     problems: (all_of("problem") | map({name: .[0], reason: .[1]}))
@@ -130,4 +145,7 @@ def no_things:
        unit: (all_of("detail") | to_object(.[0]; unit_value)),
        port: ($ports | sort_by(port_value) | to_object("\(.[1])/\(.[0])"; port_value)),
        mount: ($mounts | to_object(.path; mount_value(words("unit_mount"))))}
+| .inventory.port as $owners
+| .listeners = (all_of("listener") | listeners($owners))
+| .notes += [warn_of_logins]
 | add_containers($objects; $records)

@@ -189,12 +189,14 @@ claim_name() {
     note_claim
 }
 
-# end_silence: the names of the sites lead to the old server until DNS has the new address.
+# end_silence: the names of the sites lead to the old server until DNS has the new address. A site that fails here must page.
 end_silence() {
+    local checks
     ! is_planned || return 0
-    if [[ -n $(described websites .name) ]]; then
-        run_id=move add_silence '*' websites 3600
-        add_note "The checks of your websites are silenced for an hour, so that DNS can follow."
+    checks=$(list_passed_site_checks)
+    if [[ -n $checks ]]; then
+        run_id=move add_silence '*' - 3600 <<<"$checks"
+        add_note "The checks of the websites that answer here are silenced for an hour, so that DNS can follow."
     fi
     run_id=move end_silences "${option[node_id]}"
 }
@@ -250,7 +252,7 @@ finish_move() {
     take_data
     run_steps services units node
     finish_host
-    run_steps work silence
+    run_steps verdict work silence
     result=$(make_result | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')
     close_progress
     end_run 'done'

@@ -88,7 +88,7 @@ make_result() {
          previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes // []),
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
-        add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")"
+        add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")" | add_verdicts
 }
 
 # tell_of_terminal: before work that may take hours.

@@ -62,10 +62,14 @@ def is_passing_port($host): word(1) | IN("login", "cron.service", "atd.service")
 
 def judge_port($host):
     (.was, .is) |= (if is_machine_port($host) then null else . end)
-    | (.is | word(1)) as $owner
+    | (.is | word(1)) as $owner | $host.listeners[.name] as $listener
     | "stop what listens there (\($owner)), or close the port in a firewall" as $close
     | if (.was | word(0)) == (.is | word(0)) then empty
-      elif .is == null and (.was | is_passing_port($host)) then note
+      elif .is == null and $listener.is_lasting then
+          lack("on the lost host, cron had started `\($listener.command)` as \($listener.user), and nothing listens here";
+               "see why that fails, and start it as its line of cron does") + {is_awaited: true}
+      elif .is == null and (.was | is_passing_port($host)) then
+          (if $listener then .name += " (\($listener.user) ran `\($listener.command)`)" else . end) | note
       elif .is == null then
           lack("the lost host listened there, and nothing does here"; "start what listened there\(.was | word(1) | in_brackets)") + {is_awaited: true}
       elif .was == "somewhere" then empty
@@ -265,7 +269,7 @@ compare_firewalls as $firewall
 | .new.inventory as $new
 | (.old.inventory // (.old | from_earlier($new))) as $old
 | ($new | {unit, enabled, masked, package} | map_values(. // {} | keys | to_object(without_numbers; true))) as $new_shapes
-| (. + {$old, $new, $new_shapes, is_other_release: (.old.release != .new.release)}) as $host
+| (. + {$old, $new, $new_shapes, listeners: .old.listeners, is_other_release: (.old.release != .new.release)}) as $host
 | [$old | keys[] as $kind | (.[$kind] + $new[$kind] | keys[]) as $name
     | {$kind, $name, was: $old[$kind][$name], is: $new[$kind][$name]} | select(.was != .is) | judge($host)]
 | {missing: (map(select(.level == "missing") | {what: title, reason, command, is_awaited}) | unique_by([.what, .reason])), notes: [notes], details: map(line)}

@@ -106,37 +106,10 @@ unlock_ca() {
     printf '\nCX_CA_SERVE="--passphrase-file %s"\n' "$file" >>/etc/default/cx
 }
 
-# run_checks: writes the results to $scratch/checks. False while one fails, unless its service is missing anyway. cx-health
-# calls a failing check ok while its service is starting, which proves nothing here. The websites of `caxton setup` are asked by
-# their public names, which lead to the living host.
-run_checks() {
-    answer cx-health run-checks --once --json >"$scratch/checked.json" || exit
-    jq -c '.services[] | select(.service != "websites") | {service} + (.checks[]?, (.error | values | {name: "description", status: "unknown", message})
-        | {name, status: (if .starting then "critical" else .status end), message})' "$scratch/checked.json" >"$scratch/checks" || exit
-    jq -c --slurpfile missing "$scratch/missing" 'select((.status | IN("ok", "warning")) or ("service \(.service)" | IN($missing[].what)) | not)' \
-        "$scratch/checks" >"$scratch/failing" || exit
-    [[ ! -s $scratch/failing ]]
-}
-
-# check_services: a step. A service has its ready_within to pass.
-check_services() {
-    local began=$SECONDS seconds
-    ! is_planned || return 0
-    read_descriptions
-    until run_checks; do
-        seconds=$(jq --slurpfile failing "$scratch/failing" \
-            '[0, (.services[] | select(.name | IN($failing[].service)).ready_within_seconds)] | max | ceil' "$scratch/services.json" | integer)
-        ((SECONDS - began < seconds)) || break
-        nap 2
-    done
-    jq -c '{what: "check \(.name) of \(.service)", reason: .message,
-        command: "unless the check needs another host: add what the service lacks to its backup or to this host, and rehearse again"}' \
-        "$scratch/failing" >>"$scratch/missing"
-}
-
 # add_rehearsal: completes the result on stdin.
 add_rehearsal() {
-    touch "$scratch/checks"
-    jq -c --slurpfile checks "$scratch/checks" --argjson seconds "$SECONDS" '. + {rehearsal: true, duration_seconds: $seconds, $checks,
+    touch "$scratch/verdicts.json"
+    jq -c --slurpfile verdicts "$scratch/verdicts.json" --argjson seconds "$SECONDS" '. + {rehearsal: true, duration_seconds: $seconds,
+        checks: [$verdicts[].checks[] | {service, name, status, message, verdict}],
         changed: false, held: false, previous: [], owner_certificate: null, next: [.next[] + " --rehearse"]}'
 }

@@ -87,8 +87,7 @@ scratch_own=(
     as-restored        # a file that is to get the new address
     with-new-address   # the same with that address
     address-notes      # what the result says of the files with the old address
-    checks             # the results of a rehearsal's checks
-    failing            # those of them that fail
+    verdicts.json      # whether the sites and checks work here (verdict.jq)
 
     # a move
     newest.json     # the newest backup of each name

@@ -146,8 +146,8 @@ start_host_units         host     own     -        puts_rest_back  start the uni
 compare_with_lost_host   host     own     -        puts_rest_back  compare this host with the lost one
     moving compare this host with the old one
 
-[rehearsal]  # a rehearsal ends with this instead of [work], so its jobs, agents and backups stay held back
-check_services           finish   own     -        -               check services
+[verdict]  # a rehearsal ends with this, so its jobs, agents and backups stay held back
+check_services           finish   own     -        -               ask the sites and run the checks
 
 [work]
 release_work             finish   folded  -        -               let jobs and agents run

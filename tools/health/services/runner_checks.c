@@ -84,14 +84,25 @@ static void remember_failure(service_check *check, json_t *outcome)
         json_object_set(outcome, "last_failure", check->last_failure);
 }
 
+/* A recovery asks what has worked on the lost host, so only a real pass counts, and no excuse. */
+static void remember_pass(service_check *check, json_t *outcome)
+{
+    if (runner_has_status(outcome, CX_HEALTH_OK) || runner_has_status(outcome, CX_HEALTH_WARNING))
+        check->passed_wall_ms = cx_wall_ms();
+    if (check->passed_wall_ms != 0)
+        json_object_set_new(outcome, "passed_at", cx_json_time(check->passed_wall_ms));
+}
+
 void runner_keep_outcome(struct runner *runner, service_check *check, json_t *outcome)
 {
     json_t *now = cx_json_time(cx_wall_ms()), *since = now;
     bool was_ok = runner_has_status(check->outcome, CX_HEALTH_OK);
     bool is_confirmed = was_ok && runner_has_status(outcome, CX_HEALTH_OK);
 
-    if (!runner->is_once)
+    if (!runner->is_once) {
         remember_failure(check, outcome);
+        remember_pass(check, outcome);
+    }
     if (!runner->is_once && service_excuse_drained(runner->config, runner->services, check->key,
                                                    check->was_critical, outcome))
         check->due_ms = cx_now_ms() + DOUBT_MS;

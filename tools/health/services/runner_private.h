@@ -33,6 +33,7 @@ typedef struct service_check {
     bool had_body;           /* for service_fail_empty_site */
     bool has_failed_job;     /* of a unit: the last run that ended */
     int64_t started_wall_ms; /* of the last run */
+    int64_t passed_wall_ms;  /* of the last run that was ok or a warning; 0: none */
     json_t *last_failure;    /* {"at","message"} of the last run that was critical; NULL: none */
     json_t *outcome;         /* with "name", "since" and "checked_at"; NULL: none yet */
 } service_check;
