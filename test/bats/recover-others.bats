@@ -41,7 +41,7 @@ tell() {
         for file in websites start recover/{look,others}; do source "\$lib/\$file.bash"; done
         ip link add card type veth && ip address add 192.0.2.7/24 dev card && ip link set card up && ip route add default dev card
         planned_value() { echo "\$PWD/data"; }
-        as_workstation() { "\$@"; }
+        mkdir "\$scratch/owner" && touch "\$scratch"/owner/{operator.crt,config.yaml}
         cp plan "\$scratch/recovery.json"
         echo {} >"\$scratch/host.json"
         rest_mode=back lost=host host_config=/etc/caxton/config.yaml
@@ -105,7 +105,7 @@ END
     echo 'QUEUE=192.0.2.1' >host-etc/shop/queue.env
     echo '192.0.2.3 db' >>host-etc/hosts
     echo 'checks: {db: {tcp: "192.0.2.3:5432"}}' >data-settings/current/services/db.yaml
-    printf '%s\n' '#!/bin/sh' '[ "$1" = node-1 ] || { echo "no route" >&2; exit 255; }' 'shift 2; exec "$@"' | install /dev/stdin remote
+    printf '%s\n' '#!/bin/sh' '[ "$1" = node-1 -a -e "$CX_CONFIG" ] || { echo "no route" >&2; exit 255; }' 'shift 2; exec "$@"' | install /dev/stdin remote
 
     tell '{"names": [], "addresses": [{"address": "192.0.2.3", "is_own": true}]}' \
         '{"lost": "host", "living": [{"node_id": "node-1", "api_addr": "192.0.2.8:8080"}, {"node_id": "node-2"}], "others": ["node-4"]}' <<'END'

@@ -61,7 +61,7 @@ list_new_addresses() {
 search_host() {
     local remote_stdin=$scratch/search.tar
     tar -c -C "$lib" -f "$remote_stdin" find-address address.awk
-    run_dir="" CX_REMOTE_TIMEOUT=120 as_workstation on_node "$1" bash -ec 'directory=$(mktemp -d)
+    run_dir="" CX_REMOTE_TIMEOUT=120 on_node "$1" bash -ec 'directory=$(mktemp -d)
         trap "rm -r \"\$directory\"" EXIT
         tar -x --no-same-owner -C "$directory"
         bash "$directory/find-address" --with-machine "$@"' find-address "${@:2}"
@@ -71,8 +71,7 @@ search_host() {
 search_other_hosts() {
     local name names answers=$scratch/searched
     names=$(plan_value '.living[].node_id')
-    [[ -z $names ]] || as_workstation true # it may renew the certificate, which the searches must not do all at once
-    at_once "$answers" "$names" search_host "$@"
+    [[ -z $names ]] || as_workstation at_once "$answers" "$names" search_host "$@"
     for name in $names; do
         if [[ $(<"$answers/$name.status") == 0 ]]; then
             head -n 1000 "$answers/$name" | cut -f 2- | jq -Rcn --arg name "$name" '{node_id: $name, files: ([inputs] | unique)}'
