@@ -140,7 +140,7 @@ validate_result() {
 }
 
 # recover_and_judge TITLE: on the bare image, a recovery that ends with 0 must also have brought back every file, unless it has
-# named a part that differs.
+# named a part that differs. On each image, it must name exactly the files that have got the new address.
 recover_and_judge() {
     local status=0 further
     [[ -e $seen/fresh/inventory ]] || take_fresh_inventory
@@ -161,5 +161,6 @@ recover_and_judge() {
     # shellcheck disable=SC2086 # a list of names
     python3 -B "$drawn/judge.py" "$seen" "$1" "$IMAGE" $PARTS >"$seen/judgement" || fail "$(<"$seen/judgement")"
     if [[ $status == 0 && $IMAGE == bare ]] && ! grep -q '^said: look ' "$seen/judgement"; then assert_equal "$(<"$seen/files")" ""; fi
+    assert_equal "$(grep ' readdressed: ' "$seen/files")" ""
     as_admin 'sudo true' </dev/null
 }

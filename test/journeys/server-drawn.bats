@@ -55,6 +55,38 @@ tempt_recovery() {
     refute_output --regexp 'passphrase|recovery-kit'
 }
 
+# bats test_tags=long
+@test "server: settings with the old address or card are named and missing, and with --new-address all serve again" {
+    local file files=(/etc/nginx/sites-available/bakery /etc/systemd/system/{timetable,guests-snat}.service /usr/local/sbin/guests-up
+        /home/tickets/app/.env)
+    PARTS="address-firewall address-nat address-listener address-unit address-env address-lookalikes private-log" IMAGE=cloud
+    begin_story address
+    build_parts
+    reboot_machine node-1
+    set_up_unasked
+    observe_old_server
+    lose_server 2>"$seen/backup.log"
+    take_new_host
+    follow_advice
+    take_fresh_inventory
+
+    recover 1 --yes 2>"$seen/first.log"
+    echo "$output" >"$seen/first.json"
+    run -0 jq -r '.missing[] | .what, .reason' "$seen/first.json"
+    assert_output --partial /etc/nftables.conf # the recovery refuses it, so it is not in its place
+    for file in "${files[@]}"; do
+        assert_output --partial "$file"
+        cmp "$MACHINES"/node-{1,2}"$file"
+    done
+
+    recover_and_judge address
+    assert_equal "$(<"$seen/status")" 0
+    for file in "$seen"/before/*.{look,visit}; do
+        assert_equal "$file: $(tail -n 1 "$file")" "$file: exit 0"
+        diff "$file" "$seen/after/${file##*/}"
+    done
+}
+
 # try_seed SEED: builds the server, loses or moves it, and has the judge compare the two.
 try_seed() {
     local line title

@@ -211,9 +211,12 @@ assert_same_visit() {
 
 # compare_trees: prints the files that differ, right after a recovery.
 compare_trees() {
-    local started
+    local started list readdressed=()
+    list=$(jq -rs 'last.notes[] | capture("^These files got this host.s address.*\\(all: (?<list>[^)]*)").list' "$BATS_FILE_TMPDIR/recovery")
+    [[ -z $list ]] || mapfile -t readdressed <"$MACHINES/node-2$list"
     started=$(jq -rs 'first(.[] | select(.step == "restore_all_services")).time // (now | todate) | sub("\\..*"; "Z") | fromdate' "$BATS_FILE_TMPDIR/recovery")
-    "$CX_ROOT/test/journeys/trees.py" compare "$BATS_FILE_TMPDIR/tree" "$MACHINES"/node-{1,2} "$BATS_FILE_TMPDIR/changed" "$started"
+    "$CX_ROOT/test/journeys/trees.py" compare "$BATS_FILE_TMPDIR/tree" "$MACHINES"/node-{1,2} "$BATS_FILE_TMPDIR/changed" "$started" \
+        "$(<"$MACHINES/node-2.card")" "${readdressed[@]}"
 }
 
 # assert_owner_stays: whoever has recovered the server is still its owner.

@@ -2,11 +2,12 @@
 """Compares the files of a lost machine with those of the one that has replaced it.
 
     trees.py list ROOT            prints the tree as JSON
-    trees.py compare LISTING OLD_ROOT NEW_ROOT CHANGED STARTED
+    trees.py compare LISTING OLD_ROOT NEW_ROOT CHANGED STARTED NEW_CARD [READDRESSED…]
                                   prints each difference that nothing excuses
 
 LISTING is from before the last backup: what differs from it in OLD_ROOT was in use. CHANGED has the packages' files that
 `dpkg --verify` has named. STARTED is when the recovery has started the units, which write to their files.
+READDRESSED are the files into which it says it has put the new address or card. Exactly those may differ in that, and only in that.
 """
 
 import fnmatch
@@ -78,7 +79,14 @@ def list_packaged(root):
     return {"/usr" + line if line.startswith(("/bin/", "/sbin/", "/lib/", "/lib64/")) else line for line in lines}
 
 
-def compare(listing, old_root, new_root, changed, started):
+def has_new_address(path, old_root, new_root, new_card):
+    """Tells whether the two files differ, but only in the machines' addresses and cards."""
+    texts = [Path(root + path).read_bytes() for root in (old_root, new_root)]
+    alike = {text.replace(b"10.0.0.2", b"10.0.0.1").replace(new_card.encode(), b"eth0") for text in texts}
+    return texts[0] != texts[1] and len(alike) == 1
+
+
+def compare(listing, old_root, new_root, changed, started, new_card, *readdressed):
     before = json.loads(Path(listing).read_text())
     unchanged = list_packaged(old_root) - set(Path(changed).read_text().splitlines())
     skipped = {path for path in unchanged if not path.startswith("/etc/")}
@@ -86,6 +94,16 @@ def compare(listing, old_root, new_root, changed, started):
     asides = [str(path) for path in Path(new_root, "var/lib/lost-host").glob("*/old")]
     for path, entry in sorted(old.items()):
         found = new.get(path)
+        # Leaves /etc/hosts to the inventory, since it gets the new address also without the option.
+        if path != "/etc/hosts" and before.get(path, entry) == entry:
+            is_other_text = found and found != entry and found[:3] == entry[:3] and entry[0].startswith("-")
+            if is_other_text and has_new_address(path, old_root, new_root, new_card):
+                if path not in readdressed:
+                    print(path, "readdressed: without a word")
+                continue
+            if path in readdressed:
+                print(path, "readdressed: only in words, or with further changes", entry, found)
+                continue
         if found == entry or before.get(path, entry) != entry or any(os.path.lexists(aside + path) for aside in asides):
             continue
         if path not in before and any(fnmatch.fnmatchcase(path, pattern) for pattern in OF_HAND_OVER):
