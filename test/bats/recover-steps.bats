@@ -47,6 +47,16 @@ inside() {
     run -0 inside move <<<"for name in ${entries[*]@Q}; do check_step_entry \"\$name\"; done"
 }
 
+@test "steps: the new address comes before the firewall's trial, and a restart for it after the services" {
+    run -0 inside recover <<'END'
+        run_step() { echo "$2"; }
+        needs_restart() { :; }
+        option[new_address]=true rest_mode=back
+        run_steps packages files services units | grep -E 'address|restore_(login|all)' | xargs
+END
+    assert_output "take_new_address restore_login restore_all_services restart_with_new_address"
+}
+
 @test "steps: a move keeps what it has prepared, until the facts of that step change" {
     echo '{"done": ["consent", "accounts", "packages", "all packages", "firewall", "images", "choices", "files below /"]}' >preparation
     echo '{"images": [1], "inventory": {"masked": 1}}' >host.json

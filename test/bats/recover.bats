@@ -50,6 +50,12 @@ revoke_eve() {
     run -0 --separate-stderr recover_on new/node-1 21
     assert_result '[.lost, .changed]' '["cluster",false]'
     assert_equal "$(<srv/shop-1/rows)" changed
+
+    # This is how a run ends that has done all steps, but misses something. The next one restores nothing, and has the last words.
+    mv new/node-1/etc/config.yaml.recover{ed,ing}
+    run -0 --separate-stderr recover_on new/node-1 21
+    assert_result '[.restored, .changed]' '[[],true]'
+    jq -r --argjson dry false -f "$CX_ROOT/libexec/lib/recover/page.jq" <<<"${lines[-1]}" | grep "Delete the kit"
 }
 
 @test "an owner's certificate that stayed on the lost host ends with its renewed copies, and each other owner has a command that ends it" {
