@@ -147,6 +147,17 @@ END
     assert_equal "$(cat host-etc/shop/{a,b}.conf | xargs)" 'host = 10.0.0.1 host = 10.0.0.7'
 }
 
+@test "address: a hand-made backup is no setting, but the files of a user with that name are" {
+    need_new_machine
+    put root/backup/etc/nginx.conf 'listen 10.0.0.1;'
+    put mnt/Backups/shop/.env 'HOST=10.0.0.1'
+    put home/backup/.env 'HOST=10.0.0.1'
+    run -0 unshare --mount bash -ec 'cp --parents -t srv "$1"/{find-address,address.awk,recover/machine.def}
+        for name in mnt home root; do mount --bind "$name" "/$name"; done
+        "srv$1/find-address" --below /root --below /mnt --below /home 10.0.0.1' - "$CX_ROOT/libexec/lib"
+    assert_output $'10.0.0.1\t/home/backup/.env'
+}
+
 @test "address: without the option each file in use is missing, with a way on, and the next run has a fresh list" {
     need_new_machine
     put srv/shop/.env 'HOST=10.0.0.1'
