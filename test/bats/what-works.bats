@@ -96,6 +96,15 @@ keep_checks_from_dns() {
 
 has_result() { jq -e "[.services[].checks[]] | $1" run-services/results.json; }
 
+@test "what works: a host without curl names its sites as not tried" {
+    site shop.test "200 page"
+    back_up
+    printf '#!/bin/sh\necho "curl: not found" >&2\nexit 127\n' | install /dev/stdin "$shared/curl"
+    recover
+    assert_missing ""
+    assert_json '[.sites[].verdict, (.notes[0] | contains("curl does not run"))]' '["not tried",true]'
+}
+
 @test "what works: a site that has broken is missing, and one that is as before, ignored or was broken is not" {
     mkdir -p data-settings/current/files
     echo '{"format": 1, "names": ["ignored.test"]}' >data-settings/current/files/ignored-websites.json

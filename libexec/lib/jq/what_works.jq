@@ -52,11 +52,11 @@ def visit_line:
     [.number, .url, .timeout_seconds // 10, .redirects // 10, (.status // [] | map(tostring) | join(" ")), .user, .headers_file, .text]
     | map(. // "" | tostring | sub("[\n\u001f][\\s\\S]*"; "") + "\u001f") | add;
 
-# Gives each site that ask-sites.bash has visited its `answer`.
+# Gives each site that ask-sites.bash has visited its `answer`. That has no code if curl does not run: the package only recommends it.
 def add_answers($records):
     reduce ($records | split("\n")[] | split("\u001f") | select(length > 1))
         as [$number, $url, $code, $ending, $has_body, $has_text, $error, $certificate_error, $log] (.;
-        .sites[$number | tonumber] += {$url, $log, answer: {code: ($code | tonumber? // 0), $ending, $error, $certificate_error,
+        .sites[$number | tonumber] += {$url, $log, answer: {code: ($code | tonumber? // null), $ending, $error, $certificate_error,
                                                             has_body: ($has_body == "true"), has_text: ($has_text == "true")}});
 
 # A site that asks for a login, or has no front page, works while it says so. One that had a page must still have it.
@@ -138,6 +138,7 @@ def judge_site($plan):
     | (if $before then $before.is_trusted and (.insecure | not) else .checks != [] and (.insecure | not) end) as $needs_trust
     | .worked = (if $plan.worked == null then null else $before != null or any($plan.worked.checks[.checks[]]; . == "passed here") end)
     | . + first(
+        (select($answer.code == null) | {verdict: "not tried", message: $answer.error}),
         (find_fault($before // {}) | {verdict: "failed", message: .}),
         (select($before.is_named and $plan.is_listed and (.is_named | not))
          | {verdict: "failed", message: "neither nginx nor Apache has a site with this name"}),

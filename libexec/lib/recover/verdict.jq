@@ -24,7 +24,7 @@ def notes:
     | (map(select(.verdict == "failed" and .worked != false))
        | sentence(if $doubt == "" then "These fail, and the backup does not say whether they worked before" else "These fail \($doubt)" end; with_reason)),
       (map(select(.verdict == "failed" and .worked == false and (.name | not))) | sentence("These fail, but did not work on the lost host either"; what)),
-      (map(select(.verdict == "not tried")) | sentence("Not tried, since they need the network or DNS"; with_reason)),
+      (map(select(.verdict == "not tried")) | sentence("Not tried, since they need the network, DNS or curl"; with_reason)),
       (map(select(.verdict == "expired")) | sentence("Renew the expired certificates of these, once their names lead here"; what));
 
 (.sites + .checks) as $all
