@@ -51,7 +51,7 @@ describe_pairs() {
 # offer_new_address: says what the one question includes. A backup of an earlier release has no list of the files, and that of a
 # later one may be a day old.
 offer_new_address() {
-    local pairs files plain
+    local pairs files plain way_out=""
     pairs=$(pair_lost_values)
     [[ -n $pairs ]] || return 0
     plain=$(sed '/=$/d' <<<"$pairs" | describe_pairs)
@@ -61,8 +61,8 @@ offer_new_address() {
     if [[ -z $plain ]]; then
         return 0
     elif ${option[new_address]}; then
-        say "in all settings, cx replaces $plain, and keeps the originals.$(${option[yes]} || is_dry_run || ! can_ask ||
-            echo " If this host will get the old address, answer no, and add --yes")"
+        if can_ask && ! ${option[yes]} && ! is_dry_run; then way_out=" If this host will get the old address, answer no, and add --yes"; fi
+        say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
     elif [[ -n $files ]]; then
         say "they stay as they are; --new-address replaces $plain"
     fi
@@ -70,11 +70,11 @@ offer_new_address() {
 
 # ---- the replacement
 
-# replace_in_file PAIRS FILE PATH: PATH is where the file belongs. A user may put links on the way to it at any time. So its directory
-# is held open, and the file is only copied from there and moved back, with its owner, mode, ACL and attributes.
+# replace_in_file PAIRS FILE PATH: PATH is where the file belongs. A user may swap it for a link at any time, so it is only copied
+# away and moved back, with its owner, mode, ACL and attributes.
 replace_in_file() (
     original=$kept/originals$3 copy=$scratch/as-restored draft=$scratch/with-new-address
-    cd -P -- "${2%/*}/" && [[ ${PWD%/} == "${2%/*}" ]] || exit
+    enter_parent "$2" || exit
     rm -f "$copy" "$draft"
     cp -a -- "${2##*/}" "$copy" && [[ -f $copy && ! -L $copy ]] && replace_in_text "$1" <"$copy" >"$draft" || exit
     if cmp -s "$copy" "$draft"; then exit 0; fi

@@ -8,9 +8,9 @@ is_lost_hosts_file() {
     [[ -d $1 || $1 == */.ssh/authorized_keys || ! -e $kept/old$1 ]] || cmp -s -- "$kept/old$1" "$1"
 }
 
-# set_flags PATH FLAGS: a user may put links on the way at any time, so the directory is held open. chattr itself follows no link.
+# set_flags PATH FLAGS: chattr itself follows no link.
 set_flags() (
-    [[ $2 =~ ^[ia]+$ && ! -L $1 ]] && cd -P -- "${1%/*}/" && [[ ${PWD%/} == "${1%/*}" ]] && chattr "+$2" "./${1##*/}"
+    [[ $2 =~ ^[ia]+$ && ! -L $1 ]] && enter_parent "$1" && chattr "+$2" "./${1##*/}"
 )
 
 # restore_flags: a step. It waits until nothing is missing, since a further run or a person may have to change these files.

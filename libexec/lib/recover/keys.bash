@@ -42,7 +42,7 @@ rewrite_lines() {
 # change_keys add|remove FILE: root does that itself only in a directory of its own, which it holds open.
 change_keys() (
     file=$2 run_as=()
-    if cd -P -- "${2%/*}" && [[ $PWD == "${2%/*}" && -O . && ! -L ${2##*/} ]] && keeps_others_out "$(stat -c %f .)"; then
+    if enter_parent "$2" && [[ -O . && ! -L ${2##*/} ]] && keeps_others_out "$(stat -c %f .)"; then
         file=./${2##*/}
     else
         cd /

@@ -8,7 +8,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # enter_log_directory PATH MODE: false unless both are those of a log.
 enter_log_directory() {
-    [[ $1 == /var/log/* && $2 =~ ^[0-7]{1,3}$ ]] && cd -P -- "${1%/*}" && [[ $PWD == "${1%/*}" ]]
+    [[ $1 == /var/log/* && $2 =~ ^[0-7]{1,3}$ ]] && enter_parent "$1"
 }
 
 # make_log PATH USER GROUP MODE: the file is made elsewhere, and moved there.

@@ -9,6 +9,12 @@ make_kept() {
     install -d -m 0700 "${kept%/*}" "$kept" "$kept"/{old,new,work}
 }
 
+# enter_parent PATH: changes to its directory, and fails if a link leads there. A user may put links on the way at any time, so root
+# holds the directory open, and uses only the last name of PATH.
+enter_parent() {
+    cd -P -- "${1%/*}/" && [[ ${PWD%/} == "${1%/*}" ]]
+}
+
 # ---- disks
 
 # list_disks: prints where the lost host had further disks. The new host has its own layout for the system.
