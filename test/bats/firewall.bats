@@ -141,6 +141,10 @@ open_ufw_for() {
     assert_line --partial 'sudo ufw allow 5433/tcp'
     assert_line --regexp '9000/tcp, 9001/tcp .*sudo ufw allow from'
 
+    # The restored nftables.conf lets only a proxy reach the sites.
+    run -0 open_ufw_for '{enabled: ["nftables.service"], addresses: [], inventory: {port: {}, reach: {"443/tcp IPv4": "shut", "9000/tcp IPv4": "shut"}}}'
+    assert_equal "$(grep -oP '^ufw allow .* \K\d+$' <<<"$output" | xargs)" "2222 443"
+
     # 0.6.0 has not noted for whom a rule was.
     local earlier='{firewall: true, inventory: {port: {"80/tcp": "public a", "445/tcp": "public b", "9000/tcp": "public c"}, opening: {"80/tcp in t": "", "445/tcp in t": ""}}}'
     run -0 open_ufw_for "$earlier"

@@ -39,7 +39,8 @@ def uses_ufw:
 
 # ---- a ufw that only the new host has
 
-# Makes a plan of the old host. $has_nftables: its nftables.conf is in force on the new host, and still decides for a port in doubt.
+# Makes a plan of the old host. $has_nftables: its nftables.conf is in force on the new host, and still decides for a port in doubt,
+# and for the sites, which may be open only to a proxy in front of them.
 #
 #   ports       {port, family} for ufw to allow. It has a family only where the other one was shut
 #   databases   the ports that strangers reached, and that stay shut. ufw has no say on what Docker publishes
@@ -50,7 +51,8 @@ def plan_ufw($machine_units; $has_nftables):
     | (reach | to_entries | group_by(.key | port_of) | map(
           (.[0].key | port_of) as $port
           | select($old | is_served($port; $machine_units))
-          | map(select(.value == "open" or (.value == "unknown" and ($has_nftables or ($port | IN("80/tcp", "443/tcp")))))) as $open
+          | ($port | IN("80/tcp", "443/tcp")) as $is_web
+          | map(select(.value == "open" or ($has_nftables and $is_web) or (.value == "unknown" and ($has_nftables or $is_web)))) as $open
           | {$port, is_open: ($open != []), family: (if ($open | length) == length then null else $open[0].key // "" | family_of end),
              is_database: ($old | is_database($port)), owner: ($old | owner_of($port))})
        | sort_by(.port | split("/")[0] | tonumber)) as $all
