@@ -174,3 +174,55 @@ END
     assert_line -n 2 --regexp ': /etc/ours/linked \(\+i\), /etc/resolv.conf \(\+i\)$'
     assert_equal "${#lines[@]}" 3
 }
+
+# give_package DPKG_DIRECTORY NAME STATUS PATH…: a PATH with a dot in its name is a conffile that reads `packaged`.
+give_package() {
+    mkdir -p "$1/info"
+    printf '%s\n' "${@:4}" >"$1/info/$2.list"
+    {
+        printf '%s\n' "Package: $2" "Status: install ok $3" "Version: 1" "Architecture: all" "Maintainer: none" "Description: none" Conffiles:
+        printf '%s\n' "${@:4}" | sed -n "/\.\(conf\|xml\)$/s/.*/ & $(md5sum <<<packaged | cut -c -32)/p"
+        echo
+    } >>"$1/status"
+}
+
+@test "on the next Debian, each changed file that is not read is named with its new place, until it is carried over" {
+    local old=kept/work/var/lib/dpkg path
+    need_host
+    rm -rf host-etc/{php,sysctl.d/99-sysctl.conf}
+    give_package $old php8.2-fpm installed /etc/php/8.2{,/fpm,/fpm/pool.d/www.conf} /lib/systemd/system/php8.2-fpm.service
+    give_package $old php7.4-fpm config-files /etc/php/7.4{,/fpm.conf}
+    give_package $old tools installed /etc/{sysctl,gone,same,stays}.conf
+    give_package lib/dpkg php8.4-fpm installed /etc/php/8.4{,/fpm,/fpm/pool.d/www.conf} /usr/lib/systemd/system/php8.4-fpm.service
+    give_package lib/dpkg libssl3t64 installed /etc/stays.conf
+    for path in php/8.{2,4}/{fpm/pool.d/www.conf,{fpm,cli}/php.ini} same.conf; do install -D /dev/stdin "host-etc/$path" <<<packaged; done
+    for path in php/{7.4/fpm.conf,8.2/fpm/{php.ini{,.bak},pool.d/blog.conf}} {sysctl,gone,stays}.conf systemd/system/php8.2-fpm.service.d/own.conf; do
+        install -D /dev/stdin "host-etc/$path" <<<ours
+    done
+    ln -s ../cli/php.ini host-etc/php/8.2/fpm/20-module.ini
+    printf "$(md5sum <<<packaged | cut -c -32)  %s\n" /etc/php/8.{2,4}/{fpm,cli}/php.ini | install -D /dev/stdin lib/ucf/hashfile
+    install -D {lib,kept/old/var/lib}/ucf/hashfile
+    mkdir kept/work/etc/sysctl.d
+    ln -s ../sysctl.conf kept/work/etc/sysctl.d/99-sysctl.conf
+    echo /etc/sysctl.conf >kept/tried
+    echo '{"release": {"id": "debian", "version": "1"}}' >facts
+    echo '{"done": ["files of rest-of-host"]}' >recovering
+
+    run -0 on_host <<'END_OF_SCRIPT'
+        mount --bind lib /var/lib
+        list_unread_settings
+        printf '%s\n' libssl3 php8.2-fpm libpcre3 | without_renamed_packages
+        keep_sysctl_conf
+        cat /etc/sysctl.d/99-sysctl.conf
+END_OF_SCRIPT
+    assert_output "$(printf '%s\t%s\n' /etc/php/8.{2,4}/fpm/php.ini /etc/php/8.{2,4}/fpm/pool.d/blog.conf \
+        /etc/systemd/system/php8.{2,4}-fpm.service.d/own.conf)"$'\n/etc/gone.conf\nlibpcre3\nours'
+
+    echo carried | tee host-etc/php/8.4/fpm/{php.ini,pool.d/blog.conf}
+    rm -r host-etc/systemd/system/php8.2-fpm.service.d
+    run -0 on_host <<<'mount --bind lib /var/lib; report_unread_settings'
+    assert_output ""
+    touch -d tomorrow host-etc/php/8.2/fpm/php.ini
+    run -0 on_host <<<'mount --bind lib /var/lib; report_unread_settings'
+    assert_json '[.what, (.reason | contains("/etc/php/8.4/fpm/php.ini"))]' '["file /etc/php/8.2/fpm/php.ini",true]'
+}

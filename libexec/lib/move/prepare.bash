@@ -219,6 +219,7 @@ prepare_move() {
     run_steps trial
     report_refusals
     report_unwritten
+    report_unread_settings
     report_old_address
     end_run 'done'
     add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"

@@ -99,7 +99,8 @@ compare_with_lost_host() {
         add_compared_missing
     fi
     jq -r '.details[] | gsub("[[:cntrl:]]"; "?")' "$scratch/comparison.json" >"$kept/differences"
-    jq -c --arg file "$kept/differences" --arg held "$held" '[($held | select(. != "")), .notes[]]
+    jq -c --arg file "$kept/differences" --arg held "$held" --arg unread "$(describe_unread_settings)" '
+        [($held, ($unread / "\n")[] | select(. != "")), .notes[]]
         | {notes: (if length > 0 then .[-1] += " All differences: \($file)" else . end), differences: $file}' \
         "$scratch/comparison.json" >"$kept/differences.json"
 }

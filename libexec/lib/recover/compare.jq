@@ -27,12 +27,12 @@ def is_of_cx: test("^caxton(-[a-z]+)?(:|$)");
 
 # ---- what runs
 
-def without_numbers: gsub("[0-9]+(\\.[0-9]+)*"; "#");
+def without_numbers: sub("t64$"; "") | gsub("[0-9]+(\\.[0-9]+)*"; "#");
 
 # How sshd is started is the machine's choice. Its port and its settings are compared.
 def is_machine_unit($host): test($host.machine.units) or test("^sshd?(-keygen)?(@.*)?\\.(service|socket)$");
 
-# On another release, php8.4-fpm stands for php8.2-fpm.
+# On another release, php8.4-fpm stands for php8.2-fpm, and libssl3t64 for libssl3.
 def has_successor($host): $host.is_other_release and $host.new_shapes[.kind][.name | without_numbers] != null;
 
 def was_meant_to_last($host):

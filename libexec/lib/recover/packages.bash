@@ -311,7 +311,8 @@ finish_packages() {
     if [[ -z $names ]]; then
         note_step_done "all packages"
     elif is_other_release; then
-        add_note "This release of Debian lacks these packages, or has them under other names: $(paste -sd ' ' <<<"$names")"
+        names=$(without_renamed_packages <<<"$names" | paste -sd ' ')
+        [[ -z $names ]] || add_note "This release of Debian lacks these packages, or has them under other names: $names"
         note_step_done "all packages"
     elif ! is_rest_given_up; then
         add_missing packages "these can't be installed (see $kept/packages.log): $(paste -sd ' ' <<<"$names")" \
