@@ -106,6 +106,7 @@ storage_hint="run sudo caxton move --undo again when the storage answers. If the
 
 start_again() {
     if is_dry_run; then outcome=planned && return; fi
+    end_forwarding
     start_writers
     rm -f "$facts"
     send_all_clear "${option[node_id]} has taken its move back" || true # the services matter more
