@@ -9,15 +9,16 @@ load compose
 spare=node-8
 kit="--kit recovery-kit.age --passphrase-file passphrase"
 
-# install_shop MACHINE: it tells the hook its password when it starts, and so does its `load`.
+# install_shop MACHINE: it tells the hook its password when it starts, and so does its `load`. It needs the machine's address.
 install_shop() {
     on "$1" install -m 755 /dev/stdin /opt/call-out <<END
 #!/bin/sh
 curl -sm 5 -d @/srv/shop/password $HOOK/shop
 echo "\$1 on \$(uname -n)" >>/var/lib/called
 END
-    on "$1" install -m 644 /dev/stdin /etc/systemd/system/shop.service <<'END'
+    on "$1" install -m 644 /dev/stdin /etc/systemd/system/shop.service <<END
 [Service]
+ExecStartPre=/usr/bin/python3 -Sc "import socket; socket.socket().bind(('10.0.0.${1##*-}', 0))"
 ExecStartPre=/opt/call-out start
 ExecStart=/bin/sleep infinity
 [Install]
