@@ -61,7 +61,9 @@ offer_new_address() {
     if [[ -z $plain ]]; then
         return 0
     elif ${option[new_address]}; then
-        if can_ask && ! ${option[yes]} && ! is_dry_run; then way_out=" If this host will get the old address, answer no, and add --yes"; fi
+        if can_ask && ! ${option[yes]} && ! is_dry_run && ! ${option[rehearse]}; then
+            way_out=" If this host will get the old address, answer no, and add --yes"
+        fi
         say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
     elif [[ -n $files ]]; then
         say "they stay as they are; --new-address replaces $plain"

@@ -67,12 +67,14 @@ await_comparison() {
     done
 }
 
-# add_compared_missing: each with the ways to go on.
+# add_compared_missing: each with the ways to go on. The copy of a rehearsal is gone when a person reads them.
 add_compared_missing() {
     local what reason command
     while IFS=$'\x1f' read -r what reason command; do
         if [[ $what == "unit "* && $what != */* ]]; then reason+=". $(quote_units "${what#unit }")"; fi
-        add_missing "$what" "$reason" "$command; then: $recover_line; or do without: sudo caxton recover --give-up $rest"
+        command+="; then: $recover_line; or do without: sudo caxton recover --give-up $rest"
+        if ${option[rehearse]}; then command="fix the cause on ${option[node_id]}, make a backup there, and rehearse again"; fi
+        add_missing "$what" "$reason" "$command"
     done < <(jq -r '.missing[] | [.what, .reason, .command] | map(gsub("[[:cntrl:]]"; "?")) | join("\u001f")' "$scratch/comparison.json")
 }
 

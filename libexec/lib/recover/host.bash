@@ -116,20 +116,22 @@ check_room() {
 
 # confirm_rest QUESTION: the one question. It covers all that root will run.
 confirm_rest() {
-    local needed_bytes
+    local needed_bytes taker="this host" question
     if has_consent; then
         option[yes]=true
     elif has_rest_backup && [[ ! -e $host_config.recovering ]]; then
         check_room
     fi
     if puts_rest_back && ! has_consent; then
-        say "this host gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
+        question="Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"
+        if ${option[rehearse]}; then taker="the copy" question="Rehearse the recovery of ${option[node_id]} in the copy? This host stays as it is."; fi
+        say "$taker gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
             "Root will run what is among them, also what an intruder has left; after a break-in, use$([[ ${0##*/} != move ]] || echo " caxton recover") --data-only"
         announce_ufw
         warn_of_numbers
         if can_ask && ! ${option[yes]}; then option[same_name]=true option[new_address]=true; fi
         offer_new_address
-        confirm "Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"
+        confirm "$question"
         option[yes]=true
     elif [[ -n $1 ]]; then
         confirm "$1"

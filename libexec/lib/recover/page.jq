@@ -28,6 +28,7 @@ def commands:
 (select(.restored != []) | if $dry then "Would be restored:" else "Restored:" end),
 (.restored[] | "  \(.what | plain)\(if .created_at then ", as of \(.created_at | time)" else "" end)\(if .bytes then ", \(.bytes | size)" else "" end)", sizes),
 (.previous | select(length > 0) | "What this host had there before is in:", "  \(.[] | plain)"),
+(select(.rehearsal and (.notes | length > 0)) | "Notes on the copy, which is gone with all its files:"),
 (.notes[]? | plain),
 (.given_up[]? | "Given up: \(plain). Its backups stay; its checks and jobs run while its service file names this host."),
 (.lacks | select(length > 0) | "This host lacks:",
