@@ -248,3 +248,23 @@ assert_storage_rests() {
     cx-backup create
     assert_equal "$(backup_count)" 1
 }
+
+# ---- repairs
+
+@test "repairs: a file that has changed on both stops one --finish before the claim, and the next one goes on" {
+    mkdir -p kept/{repairs,changed-on-both}
+    echo '{"path": "/etc/a", "change": "added"}' >kept/repairs/shop
+    echo '{"path": "/etc/b", "kept": "/kept/b"}' >kept/changed-on-both/list
+    { sed '/^cx=/d; /caxton --library/d; /^main "/d' "$CX_ROOT/libexec/move" && cat; } >finish <<'END'
+        parse_options
+        kept=$PWD/kept recover_line=AGAIN lost=cluster option[node_id]=web-1
+        touch "$scratch/missing"
+        for name in awaits_claim has_all_files list_awaited end_run; do source <(echo "$name() { :; }"); done
+        stop_without_data
+        echo '{}' | add_repairs "$kept"
+END
+    lib=$CX_ROOT/libexec/lib run -1 --separate-stderr bash finish
+    assert_json '[.stage, .can_undo, .missing[].what, (.missing[].reason | endswith("/kept/b"))]' '["unfinished",true,"file /etc/b",true]'
+    lib=$CX_ROOT/libexec/lib run -0 --separate-stderr bash finish
+    assert_json '[.repairs[].path, .changed_on_both[].path, (.notes | length)]' '["/etc/a","/etc/b",2]'
+}

@@ -325,7 +325,7 @@ list_kept() {
     head -c 20 whole >new/placed
     run --separate-stderr fetch
     assert_error corrupt
-    sed '1s/1/2/' whole >new/placed
+    sed '1s/2/3/' whole >new/placed
     run --separate-stderr fetch
     assert_error invalid
     [[ -e $new/gone ]]

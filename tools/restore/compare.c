@@ -26,9 +26,9 @@ static bool fail_differs(cx_err *err)
     return cx_fail(err, CX_CORRUPT, "its content differs from the backup");
 }
 
-bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err)
+bool restore_read_digest(int fd, const char *path, uint8_t digest[32], cx_err *err)
 {
-    uint8_t block[READ_SIZE], digest[sizeof entry->sha256];
+    uint8_t block[READ_SIZE];
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     ssize_t size;
 
@@ -36,12 +36,20 @@ bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err)
     while ((size = read(fd, block, sizeof block)) > 0 && !cx_interrupted())
         EVP_DigestUpdate(sum, block, (size_t)size);
     if (size < 0)
-        cx_fail_errno(err, "read %s", entry->path);
+        cx_fail_errno(err, "read %s", path);
     else if (size > 0)
         cx_fail(err, CX_INTERRUPTED, "interrupted");
     EVP_DigestFinal_ex(sum, digest, NULL);
     EVP_MD_CTX_free(sum);
-    return size == 0 && (memcmp(digest, entry->sha256, sizeof digest) == 0 || fail_differs(err));
+    return size == 0;
+}
+
+bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err)
+{
+    uint8_t digest[sizeof entry->sha256];
+
+    return restore_read_digest(fd, entry->path, digest, err) &&
+           (memcmp(digest, entry->sha256, sizeof digest) == 0 || fail_differs(err));
 }
 
 /* ---- a file with holes: its digest depends on where they were, so it is compared with the stored pieces */

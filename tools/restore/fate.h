@@ -36,14 +36,16 @@ typedef struct restore_facts {
     bool is_mounted;                /* here, by itself */
     bool is_locked;                 /* chattr protects it here, or a directory above it */
     bool is_placed;                 /* an earlier run of a move has brought the file that is here */
+    bool is_installed;              /* it appeared while the recovery installed packages */
     bool leads_nowhere;             /* the saved link leads to a package's file that is not here */
 
     /* Of what only the new host has: */
     bool is_left_out;    /* the backup would not have had it */
-    bool is_installed;   /* it appeared while the recovery installed packages */
     bool leads_to_known; /* the link here leads to something that the old host had */
 } restore_facts;
 
 restore_fate restore_decide_fate(const restore_facts *facts);
 /* Whether every host uses this directory, so that a recovery must merge into it. */
 bool restore_is_shared(const char *path);
+/* Whether the machine, cx or a program of the system writes this path by itself. */
+bool restore_is_of_system(const char *path);

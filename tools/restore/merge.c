@@ -166,7 +166,7 @@ static bool merge_file(struct level *level, const char *name, cx_err *err)
         return true;
     if (!move_journals(level, name, err))
         return false;
-    if (exists && restore_placed_is_intact(placed, path, &info)) {
+    if (exists && restore_placed_may_replace(placed, path, &info)) {
         replaced = openat(level->live, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     } else if (exists) {
         if (S_ISDIR(info.st_mode))

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stddef.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -10,19 +11,13 @@
 #include "restore.h"
 
 /* The file has this line, and then for each path its record and its name, which ends in a NUL. */
-static const char header[] = "cx-placed 1\n";
+static const char header[] = "cx-placed 2\n", header_1[] = "cx-placed 1\n";
 static const size_t list_max = (size_t)8 << 30;
 
-struct record {
-    uint64_t inode; /* 0: no run has finished with this path */
-    int64_t changed_ns;
-    uint8_t sha256[32];
-    uint32_t is_folder, is_tried;
-};
-
 struct item {
-    struct record record;
+    restore_record record;
     const cx_content_entry *entry; /* that this run puts there; NULL: none */
+    restore_version version;       /* of that entry */
 };
 
 int64_t restore_change_time_ns(const struct stat *info)
@@ -45,9 +40,16 @@ static struct item *add_item(restore_placed *placed, const char *path)
 }
 
 /* Caller owns. */
-static char *format_stamp(const struct stat *info)
+static char *format_stamp(uint64_t inode, int64_t changed_ns)
 {
-    return cx_format("%ju %" PRId64, (uintmax_t)info->st_ino, restore_change_time_ns(info));
+    return cx_format("%" PRIu64 " %" PRId64, inode, changed_ns);
+}
+
+static bool has_stamp(const cx_map *stamps, const struct stat *info)
+{
+    CX_AUTO(cx_free) char *stamp = format_stamp(info->st_ino, restore_change_time_ns(info));
+
+    return stamps != NULL && cx_map_get(stamps, stamp) != NULL;
 }
 
 /* ---- removing */
@@ -73,7 +75,7 @@ static void list_gone(const restore_placed *placed, const cx_content_index *inde
     cx_list_sort(gone);
 }
 
-static bool has_digest(int folder, const char *name, const struct record *record)
+static bool has_digest(int folder, const char *name, const restore_record *record)
 {
     CX_AUTO(cx_free) char *path = cx_strdup(name);
     CX_AUTO(cx_fd_close)
@@ -85,11 +87,11 @@ static bool has_digest(int folder, const char *name, const struct record *record
     return fd >= 0 && restore_compare_digest(fd, &entry, &ignored);
 }
 
-/* People can log in between two runs, so no link of theirs is followed. A tried file that differs is this host's own. */
+/* People can log in between two runs, so no link of theirs is followed. */
 static bool remove_path(restore_placed *placed, const char *path, const restore_removal *removal,
                         cx_err *err)
 {
-    const struct record *record = &find_item(placed, path)->record;
+    const restore_record *record = &find_item(placed, path)->record;
     const char *name = restore_name(path);
     CX_AUTO(cx_free) char *live = cx_format("/%s", path);
     CX_AUTO(cx_free) char *above = restore_parent(live);
@@ -98,7 +100,7 @@ static bool remove_path(restore_placed *placed, const char *path, const restore_
     cx_err ignored;
 
     /* A way for writing would make the directories that are missing. */
-    if (lstat(live, &info) < 0 ||
+    if (record->is_own || lstat(live, &info) < 0 ||
         !cx_open_way(&(cx_way){.goal = above, .is_for_writing = true}, AT_FDCWD, above, &folder,
                      &ignored) ||
         fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
@@ -113,7 +115,7 @@ static bool remove_path(restore_placed *placed, const char *path, const restore_
     CX_AUTO(cx_fd_close) int fd = openat(folder, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 
     if (!is_intact && !(S_ISREG(info.st_mode) && has_digest(folder, name, record)))
-        return record->is_tried || removal->put_aside(removal->arg, path, held, err);
+        return removal->put_aside(removal->arg, path, held, err);
     if (unlinkat(folder, name, 0) < 0)
         return removal->put_aside(removal->arg, path, held, err);
     if (is_intact)
@@ -129,11 +131,13 @@ static void note_restored(const char *path, struct item *item)
     struct stat info;
 
     memcpy(item->record.sha256, item->entry->sha256, sizeof item->record.sha256);
-    item->record.inode = 0;
+    item->record.saved = item->version;
+    item->record.inode = item->record.rights = item->record.coming_content = 0;
     if (item->record.is_tried || lstat(live, &info) < 0)
         return;
     item->record.inode = info.st_ino;
     item->record.changed_ns = restore_change_time_ns(&info);
+    item->record.rights = restore_digest_rights(info.st_mode, info.st_uid, info.st_gid);
 }
 
 /* ---- public */
@@ -141,25 +145,32 @@ static void note_restored(const char *path, struct item *item)
 bool restore_placed_read(const char *file, restore_placed *placed, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
-    size_t at = strlen(header);
+    size_t at = strlen(header), record_size = sizeof(restore_record);
 
     placed->file = cx_strdup(file);
     placed->by_path = cx_map_open();
     placed->unlinked = cx_map_open();
+    placed->replaceable = cx_map_open();
     if (!cx_exists(file))
         return true;
     if (!cx_read_file(file, list_max, &bytes, err))
         return false;
-    if (bytes.size < at || memcmp(bytes.data, header, at) != 0)
+    if (bytes.size >= at && memcmp(bytes.data, header_1, at) == 0)
+        record_size = offsetof(restore_record, saved);
+    else if (bytes.size < at || memcmp(bytes.data, header, at) != 0)
         return cx_fail(err, CX_INVALID, "%s: unknown format", file);
     while (at < bytes.size) {
-        const size_t name_at = at + sizeof(struct record);
+        const size_t name_at = at + record_size;
         struct item *item;
 
         if (name_at >= bytes.size || memchr(bytes.data + name_at, 0, bytes.size - name_at) == NULL)
             return cx_fail(err, CX_CORRUPT, "%s ends within an entry", file);
         item = add_item(placed, (const char *)bytes.data + name_at);
-        memcpy(&item->record, bytes.data + at, sizeof item->record);
+        memcpy(&item->record, bytes.data + at, record_size);
+        if (record_size < sizeof(restore_record))
+            item->record.saved.content = item->record.is_folder
+                                             ? RESTORE_CONTENT_OF_FOLDER
+                                             : restore_shorten_digest(item->record.sha256);
         placed->has_finished |= item->record.inode != 0;
         at = name_at + strlen((const char *)bytes.data + name_at) + 1;
     }
@@ -175,13 +186,23 @@ void restore_placed_free(restore_placed *placed)
         cx_free(&item);
     cx_map_close(&placed->by_path);
     cx_map_close(&placed->unlinked);
+    cx_map_close(&placed->replaceable);
     cx_free(&placed->file);
     *placed = (restore_placed){0};
 }
 
+restore_record *restore_placed_find(const restore_placed *placed, const char *path)
+{
+    struct item *item = find_item(placed, path);
+
+    return item != NULL ? &item->record : NULL;
+}
+
 bool restore_placed_has(const restore_placed *placed, const char *path)
 {
-    return find_item(placed, path) != NULL;
+    const struct item *item = find_item(placed, path);
+
+    return item != NULL && !item->record.is_own;
 }
 
 bool restore_placed_is_intact(const restore_placed *placed, const char *path,
@@ -189,14 +210,9 @@ bool restore_placed_is_intact(const restore_placed *placed, const char *path,
 {
     const struct item *item = find_item(placed, path);
 
-    if (item == NULL || item->record.inode != info->st_ino)
-        return false;
-    if (item->record.changed_ns == restore_change_time_ns(info))
-        return true;
-
-    CX_AUTO(cx_free) char *stamp = format_stamp(info);
-
-    return cx_map_get(placed->unlinked, stamp) != NULL;
+    return item != NULL && !item->record.is_own && item->record.inode == info->st_ino &&
+           (item->record.changed_ns == restore_change_time_ns(info) ||
+            has_stamp(placed->unlinked, info));
 }
 
 bool restore_placed_has_digest(const restore_placed *placed, const char *path)
@@ -223,24 +239,44 @@ void restore_placed_note_unlinked(restore_placed *placed, int fd)
     if (fstat(fd, &info) < 0 || info.st_nlink == 0)
         return;
 
-    CX_AUTO(cx_free) char *stamp = format_stamp(&info);
+    CX_AUTO(cx_free) char *stamp = format_stamp(info.st_ino, restore_change_time_ns(&info));
 
     cx_map_put(placed->unlinked, stamp, placed);
 }
 
-void restore_placed_add(restore_placed *placed, const cx_content_entry *entry, bool is_tried)
+void restore_placed_let_replace(restore_placed *placed, uint64_t inode, int64_t changed_ns)
 {
-    const bool is_new = !restore_placed_has(placed, entry->path);
-    struct item *item;
+    CX_AUTO(cx_free) char *stamp = format_stamp(inode, changed_ns);
 
+    cx_map_put(placed->replaceable, stamp, placed);
+}
+
+bool restore_placed_may_replace(const restore_placed *placed, const char *path,
+                                const struct stat *info)
+{
+    return restore_placed_is_intact(placed, path, info) || has_stamp(placed->replaceable, info);
+}
+
+void restore_placed_add(restore_placed *placed, const cx_content_entry *entry,
+                        restore_version version, bool is_tried, bool is_own)
+{
     if (placed->file == NULL)
         return;
-    item = add_item(placed, entry->path);
+
+    const restore_record *earlier = restore_placed_find(placed, entry->path);
+    const bool is_new = earlier == NULL || (earlier->is_own && !is_own);
+    struct item *item = add_item(placed, entry->path);
+
+    if (is_new) {
+        item->record = (restore_record){.saved = version, .is_own = is_own};
+        memcpy(item->record.sha256, entry->sha256, sizeof entry->sha256);
+    }
     item->entry = entry;
+    item->version = version;
     item->record.is_folder = entry->kind == CX_TAR_FOLDER;
     item->record.is_tried = is_tried;
-    if (is_new)
-        memcpy(item->record.sha256, entry->sha256, sizeof entry->sha256);
+    item->record.coming_content =
+        version.content != item->record.saved.content ? version.content : 0;
 }
 
 void restore_placed_forget(restore_placed *placed, const cx_map *paths)

@@ -13,6 +13,7 @@
 #include "base/io.h"
 #include "fate.h"
 #include "holders.h"
+#include "repairs.h"
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
@@ -26,6 +27,7 @@ struct judge {
     const restore_recovery_spec *spec;
     json_t *plan, *host;
     restore_placed *placed;
+    restore_repairs repairs;
     cx_packaged old_packages, new_packages;
     cx_map *only, *changed;
     cx_exclude exclude;
@@ -42,6 +44,7 @@ static void free_judge(struct judge *judge)
 {
     cx_json_free(&judge->plan);
     cx_json_free(&judge->host);
+    restore_repairs_free(&judge->repairs);
     cx_packaged_free(&judge->old_packages);
     cx_packaged_free(&judge->new_packages);
     cx_map_close(&judge->only);
@@ -133,6 +136,13 @@ static bool read_plan(struct judge *judge, cx_list *spared, cx_err *err)
         cx_list_add(spared, path_at(paths, i));
     if (judge->placed->has_finished) /* the list then says what must go */
         cx_list_add(spared, "");
+    restore_repairs_open(&(restore_repairs_spec){.plan = json_object_get(judge->plan, "repairs"),
+                                                 .index = &judge->spec->backup->index,
+                                                 .placed = judge->placed,
+                                                 .packages = &judge->new_packages,
+                                                 .is_in_place = judge->spec->is_in_place,
+                                                 .is_dry_run = judge->spec->is_dry_run},
+                         &judge->repairs);
     return true;
 }
 
@@ -198,9 +208,14 @@ static restore_facts gather_facts(const struct judge *judge, const char *path, s
 
     for (size_t i = 0; i < judge->shared.count; i++)
         facts.is_in_shared |= cx_source_is_below(path, judge->shared.items[i]);
-    if (statx(AT_FDCWD, live, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, info) ==
-        0) {
+    if (statx(AT_FDCWD, live, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT,
+              STATX_BASIC_STATS | STATX_BTIME, info) == 0) {
+        const json_t *installed = json_object_get(plan, "installed");
+        const double changed = (double)info->stx_ctime.tv_sec + info->stx_ctime.tv_nsec / 1e9;
+
         facts.here = kind_of(info->stx_mode);
+        facts.is_installed = changed >= json_number_value(json_array_get(installed, 0)) &&
+                             changed <= json_number_value(json_array_get(installed, 1));
         facts.is_mounted = (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
         facts.is_locked = (info->stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0;
     }
@@ -401,6 +416,22 @@ static bool counts_as_placed(const restore_placed *placed, const char *path)
     return restore_placed_has(placed, path);
 }
 
+/* A directory or a setting that this host had by itself is never removed. It is on the list for its repairs. */
+static void add_to_placed(struct judge *judge, const cx_content_entry *entry,
+                          const restore_facts *facts, restore_fate fate)
+{
+    const bool is_tried = fate == RESTORE_FATE_TRIED;
+    const bool is_own =
+        is_tried ? facts->here != RESTORE_KIND_NONE && !facts->is_placed
+                 : fate == RESTORE_FATE_RIGHTS ||
+                       (facts->here == RESTORE_KIND_FOLDER && facts->saved == RESTORE_KIND_FOLDER);
+
+    if (is_tried || fate == RESTORE_FATE_BACK ||
+        (fate == RESTORE_FATE_RIGHTS && cx_source_is_below(entry->path, "etc")))
+        restore_placed_add(judge->placed, entry, restore_repairs_version_of(&judge->repairs, entry),
+                           is_tried, is_own);
+}
+
 /* Sets *is_taken. */
 static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool *is_taken,
                         cx_err *err)
@@ -418,11 +449,11 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
     facts.is_placed =
         facts.saved != RESTORE_KIND_FOLDER && counts_as_placed(judge->placed, entry->path);
     fate = restore_decide_fate(&facts);
+    if (is_below_any(json_object_get(judge->plan, "paths"), entry->path) &&
+        !restore_repairs_judge_entry(&judge->repairs, entry, &facts, &info, &fate, err))
+        return false;
     count_entry(judge, entry, fate);
-    /* A directory or a setting of the login that this host had by itself is never removed. */
-    if ((fate == RESTORE_FATE_TRIED && (facts.here == RESTORE_KIND_NONE || facts.is_placed)) ||
-        (fate == RESTORE_FATE_BACK && facts.here != RESTORE_KIND_FOLDER))
-        restore_placed_add(judge->placed, entry, fate == RESTORE_FATE_TRIED);
+    add_to_placed(judge, entry, &facts, fate);
     if (cx_map_get(judge->folders, above) != NULL)
         cx_map_put(judge->known, entry->path, judge);
     if (facts.is_locked && facts.here == RESTORE_KIND_FOLDER &&
@@ -454,43 +485,78 @@ static bool is_left_out(const struct judge *judge, const char *path)
     return is_below_any(json_object_get(judge->host, "left_out"), path);
 }
 
-static bool judge_new_path(struct judge *judge, const char *path, cx_err *err)
+/* Only the backup of a whole host says what that host did not have. */
+static bool knows_whole_host(const struct judge *judge)
 {
-    const json_t *installed = json_object_get(judge->plan, "installed");
+    return !judge->spec->is_of_service && judge->host != NULL;
+}
+
+/* Moves a mail or a file of a database away, through no link of a user. */
+static bool remove_addition(struct judge *judge, const char *path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+    CX_AUTO(cx_free) char *above = restore_parent(live);
+    CX_AUTO(cx_free) char *held = NULL;
+    CX_AUTO(cx_fd_close) int folder = -1;
+    cx_err ignored;
+
+    if (must_stay(judge, live) || !cx_open_way(&(cx_way){.goal = above, .is_for_writing = true},
+                                               AT_FDCWD, above, &folder, &ignored))
+        return true;
+    held = cx_beneath_path(folder, restore_name(live));
+    return move_away(judge, path, held, false, err);
+}
+
+static bool judge_new_paths(struct judge *judge, const char *folder, cx_err *err);
+
+/* is_beside_saved: the backup has its directory. */
+static bool judge_new_path(struct judge *judge, const char *path, bool is_beside_saved, cx_err *err)
+{
     struct statx info = {0};
     restore_facts facts = gather_facts(judge, path, &info);
-    const double changed = (double)info.stx_ctime.tv_sec + info.stx_ctime.tv_nsec / 1e9;
 
-    facts.is_installed = changed >= json_number_value(json_array_get(installed, 0)) &&
-                         changed <= json_number_value(json_array_get(installed, 1));
-    facts.leads_to_known = leads_to_known(judge, path);
-    facts.is_left_out = is_left_out(judge, path);
-    return facts.here == RESTORE_KIND_NONE || restore_decide_fate(&facts) != RESTORE_FATE_REMOVED ||
-           remove_path(judge, path, err);
+    if (facts.here == RESTORE_KIND_NONE)
+        return true;
+    /* After the first run of a move, a person may have switched a site or a module on. */
+    facts.leads_to_known =
+        (facts.is_installed || !judge->repairs.is_active) && leads_to_known(judge, path);
+    facts.is_left_out = judge->spec->is_of_service
+                            ? !is_below_any(json_object_get(judge->plan, "paths"), path)
+                            : is_left_out(judge, path);
+    if (is_beside_saved && knows_whole_host(judge) &&
+        restore_decide_fate(&facts) == RESTORE_FATE_REMOVED)
+        return remove_path(judge, path, err);
+    switch (restore_repairs_judge_addition(&judge->repairs, &facts, &info)) {
+    case RESTORE_ADDITION_MAY_HAVE_MORE: return judge_new_paths(judge, path, err);
+    case RESTORE_ADDITION_GOES: return remove_addition(judge, path, err);
+    case RESTORE_ADDITION_STAYS: break;
+    }
+    return true;
 }
 
 static bool judge_new_paths(struct judge *judge, const char *folder, cx_err *err)
 {
     CX_AUTO(cx_free) char *live = cx_format("/%s", folder);
     CX_AUTO(cx_close_directory) DIR *directory = opendir(live);
+    const bool is_saved = cx_map_get(judge->folders, folder) != NULL;
 
     for (const struct dirent *entry; directory != NULL && (entry = readdir(directory)) != NULL;) {
         CX_AUTO(cx_free) char *path = cx_path_join(folder, entry->d_name);
 
-        if (entry->d_type != DT_DIR && cx_map_get(judge->known, path) == NULL &&
-            !judge_new_path(judge, path, err))
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+            cx_map_get(judge->known, path) == NULL && !judge_new_path(judge, path, is_saved, err))
             return false;
     }
     return true;
 }
 
-/* Only the backup of a whole host says what that host did not have, and only if all of it can be listed. */
-static bool remove_new_paths(struct judge *judge, cx_err *err)
+/* A backup that can't be listed as a whole does not say what is new. */
+static bool judge_all_new_paths(struct judge *judge, cx_err *err)
 {
     const char *folder;
     void *value;
 
-    if (!judge->spec->is_in_place || judge->spec->is_of_service || judge->host == NULL ||
+    if (!judge->spec->is_in_place || !(knows_whole_host(judge) || judge->repairs.is_active) ||
         judge->spec->backup->index.gap_count > 0)
         return true;
     for (size_t cursor = 0; cx_map_next(judge->folders, &cursor, &folder, &value);)
@@ -517,9 +583,16 @@ static bool is_spared(void *arg, const char *path)
            (facts.is_packaged && !cx_starts_with(path, "etc/"));
 }
 
-static bool put_aside(void *judge, const char *path, const char *held, cx_err *err)
+/* A changed setting of the login is this host's own, unless it has been put in its place. */
+static bool put_aside(void *arg, const char *path, const char *held, cx_err *err)
 {
-    return move_away(judge, path, held, false, err);
+    struct judge *judge = arg;
+
+    if (restore_placed_find(judge->placed, path)->is_tried &&
+        !restore_repairs_was_adopted(&judge->repairs, path))
+        return true;
+    return restore_repairs_judge_gone(&judge->repairs, path, held, err) &&
+           move_away(judge, path, held, false, err);
 }
 
 /* ---- public */
@@ -562,12 +635,13 @@ bool restore_choose_by_fate(const restore_recovery_spec *spec, restore_recovery 
             cx_map_put(recovery->exceptions, entry->path, recovery);
     }
     recovery->by_number = json_incref(json_object_get(judge.host, "by_number"));
-    recovery->fates = json_pack(
-        "{s:I, s:I, s:I, s:I, s:O, s:O, s:O, s:O, s:O}", "files", (json_int_t)judge.files, "bytes",
-        (json_int_t)judge.bytes, "aside_files", (json_int_t)judge.aside_files, "aside_bytes",
-        (json_int_t)judge.aside_bytes, "unfit", judge.unfit, "tried", judge.tried, "removed",
-        judge.removed, "locked", judge.locked, "renamed", judge.renamed);
-    return remove_new_paths(&judge, err) &&
+    recovery->fates =
+        json_pack("{s:I, s:I, s:I, s:I, s:O, s:O, s:O, s:O, s:O, s:O}", "files",
+                  (json_int_t)judge.files, "bytes", (json_int_t)judge.bytes, "aside_files",
+                  (json_int_t)judge.aside_files, "aside_bytes", (json_int_t)judge.aside_bytes,
+                  "unfit", judge.unfit, "tried", judge.tried, "removed", judge.removed, "locked",
+                  judge.locked, "renamed", judge.renamed, "repairs", judge.repairs.list);
+    return judge_all_new_paths(&judge, err) &&
            (!recovery->notes_placed || restore_placed_save(&recovery->placed, false, err));
 }
 

@@ -11,7 +11,8 @@
  *   is_other_release   of Debian
  *   installed          [FROM, TO], in seconds: when the recovery has installed packages
  *   removed_to         the directory for what the new host has to give up
- *   placed             for a move: the file with the list of placed.h */
+ *   placed             for a move: the file with the list of placed.h
+ *   repairs            for a move: see repairs.h */
 #pragma once
 
 #include "base/json.h"

@@ -239,6 +239,8 @@ void restore_list_left_out(restore_job *job, bool is_whole, json_t *left_out);
 void restore_list_left_out_of_host(restore_job *job, json_t *left_out);
 /* Sets job->untouched, before a job that puts a path back in its place is laid out. */
 void restore_find_untouched(restore_job *job, json_t *left_out);
+/* Whether a directory with a file of this name belongs to a database server. */
+bool restore_marks_database_folder(const char *name);
 void restore_add_left_out(json_t *left_out, const char *kind, const char *name, const char *reason);
 /* Adds a path that the user expects back, with the "command" that helps. These come first, and make the exit status 1. */
 void restore_add_lack(json_t *left_out, const char *path, const char *reason, const char *command);
@@ -374,7 +376,9 @@ void restore_list_writers(const json_t *service, cx_list *units);
 
 /* ---- compare.c */
 
-/* Reads an open file to its end. CORRUPT unless it has the entry's SHA-256. From any thread. */
+/* Reads an open file to its end, for its SHA-256. `path` names it in an error. */
+CX_MUST_CHECK bool restore_read_digest(int fd, const char *path, uint8_t digest[32], cx_err *err);
+/* The same. CORRUPT unless it has the entry's SHA-256. From any thread. */
 CX_MUST_CHECK bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err);
 /* Whether a live SQLite database, with what is in its journals, is as it was saved. In doubt it is not. */
 bool restore_is_same_database(const char *path, const struct stat *info,

@@ -68,12 +68,12 @@ static void look_at_folder(restore_job *job, const char *folder, const char *sav
     }
 }
 
-static bool is_marker(const char *name)
+static const struct marker *find_marker(const char *name)
 {
     for (size_t i = 0; i < CX_COUNT(markers); i++)
         if (strcmp(markers[i].name, name) == 0)
-            return true;
-    return false;
+            return &markers[i];
+    return NULL;
 }
 
 /* The path may be inside a database's directory, or above it. */
@@ -93,7 +93,7 @@ static void find_databases(restore_job *job, cx_list *databases)
     for (size_t i = 0; i < index->count; i++) {
         const char *path = index->entries[i].path, *name = restore_name(path);
 
-        if (name != path && is_marker(name)) {
+        if (name != path && find_marker(name) != NULL) {
             CX_AUTO(cx_free) char *folder = cx_strndup(path, (size_t)(name - path) - 1);
 
             look_at_folder(job, folder, name, databases);
@@ -145,6 +145,13 @@ static void spare_folder(restore_job *job, const char *folder, const char *reaso
         return;
     cx_list_add(&job->untouched, real + 1);
     restore_add_left_out(left_out, "path", real, reason);
+}
+
+bool restore_marks_database_folder(const char *name)
+{
+    const struct marker *marker = find_marker(name);
+
+    return marker != NULL && !marker->is_alone;
 }
 
 void restore_find_untouched(restore_job *job, json_t *left_out)

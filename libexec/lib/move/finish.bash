@@ -150,17 +150,19 @@ has_all_files() {
     for name in $(list_saved_services); do is_part_back "$name" files || return 1; done
 }
 
-# stop_without_data: ends the script before the point of no return, if something keeps the services from starting.
+# stop_without_data: ends the script before the point of no return, if something keeps the services from starting, or a repair is gone.
 stop_without_data() {
     local can_undo=true
     if is_dry_run || ! awaits_claim; then return 0; fi
     if ${option[force]}; then rm -f "$scratch/lacking-images"; fi
-    if has_all_files && [[ ! -e $scratch/dump-is-missing && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    if has_all_files && [[ -z $(list_untold_conflicts) && ! -e $scratch/dump-is-missing && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
     if [[ $lost != cluster ]] && is_step_done revocation; then can_undo=false; fi
     await_beside
+    report_conflicts
     end_run 'done'
     jq -n --arg node "${option[node_id]}" --slurpfile missing "$scratch/missing" --arg line "$recover_line" --argjson can_undo "$can_undo" \
         '{stage: "unfinished", node_id: $node, $can_undo, missing: ($missing | unique), next: [$line]}' | print_move_result || true
+    note_conflicts_told
     exit 1
 }
 

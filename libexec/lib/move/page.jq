@@ -20,7 +20,7 @@ else "", (
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (.notes[] | plain), missing("This does not fit yet:"),
         others, (.names | select(length > 0) | "These names must lead here after the move. Lower their TTL in DNS now:", "  \(.[] | plain)"),
-        "Change the fetched files only on the old server, or after the move: each step fetches them again.",
+        "You can fix settings and programs here: what you change only on this server stays.",
         "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),

@@ -80,7 +80,7 @@ replace_in_file() (
     rm -f "$copy" "$draft"
     cp -a -- "${2##*/}" "$copy" && [[ -f $copy && ! -L $copy ]] && replace_in_text "$1" <"$copy" >"$draft" || exit
     if cmp -s "$copy" "$draft"; then exit 0; fi
-    cp --attributes-only --preserve=ownership,mode,xattr "$copy" "$draft" || exit
+    cp --attributes-only --preserve=ownership,mode,xattr "$copy" "$draft" && note_rewrite "$copy" "$draft" || exit
     if ! cmp -s "$copy" "$original"; then
         mkdir -p "${original%/*}" && cp -a --backup=numbered -T "$copy" "$original" && sync "$original" "${original%/*}" || exit
     fi

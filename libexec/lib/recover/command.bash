@@ -76,7 +76,8 @@ next_line() {
 # make_result: prints the last record's own fields.
 make_result() {
     # shellcheck disable=SC2034 # find_person sets them
-    local home name own_folder="" sizes='{}'
+    local home name own_folder="" sizes='{}' directory
+    directory=$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")
     [[ ! -s $scratch/restored ]] || sizes=$(read_sizes)
     ! wants_owner || ! $is_new || find_person
     jq -c --slurpfile restored "$scratch/restored" --slurpfile missing "$scratch/missing" --slurpfile backups "$scratch/backups.json" \
@@ -88,7 +89,7 @@ make_result() {
          previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes // []),
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
-        add_differences "$(jq -r .kept "${recovering:-$CX_CONFIG.recovered}")" | add_verdicts
+        add_differences "$directory" | add_repairs "$directory" | add_verdicts
 }
 
 # tell_of_terminal: before work that may take hours.

@@ -118,13 +118,6 @@ write_plan() {
         + ('"$1"')' "$recovering" >"$scratch/fates.json"
 }
 
-# name_placed_list SUBJECT: for a move, gives the plan the list of what it has put in place of that service or disk.
-name_placed_list() {
-    is_move || return 0
-    jq -c --arg file "$kept/work/placed-${1//\//%}" '.placed = $file' "$scratch/fates.json" >"$scratch/fates.new"
-    mv "$scratch/fates.new" "$scratch/fates.json"
-}
-
 # count_files: prints what the plan would do with the files of the chosen backup. In doubt there are some.
 count_files() {
     cx-restore run "${backup_options[@]}" --component files --recovery "$scratch/fates.json" --target "$kept/none" --dry-run --quiet \
@@ -168,6 +161,7 @@ restore_disk() {
     name_placed_list "$1"
     put_aside --with-rights || fail_step "$(<"$scratch/reason")"
     restore_chosen --component files --recovery "$scratch/fates.json" --target / --with-rights || fail_step "$(<"$scratch/reason")"
+    note_repairs "$1"
     keep_replaced
     note_obstacles
     report_losses "service $rest"
@@ -190,8 +184,8 @@ restore_service_files() {
         put_aside "${rights[@]}" || return
         add_note "Files of the old machine, such as those of its disks and network, are in $kept/old."
     fi
-    restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" "${rights[@]}" && note_obstacles &&
-        merge_old_files && replace_in_service_files "$1"
+    restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" "${rights[@]}" && note_repairs "$1" &&
+        note_obstacles && merge_old_files && replace_in_service_files "$1"
 }
 
 # ---- what could not go in its place
