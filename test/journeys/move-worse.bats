@@ -54,7 +54,7 @@ hand_over() {
 
 @test "move: a hand-over goes on after each kill, and an --undo after each kill and a failure of the storage" {
     local step
-    for step in note_hand_over stop_timers stop_writers save_databases stop_databases save_files seal_hand_over; do
+    for step in note_hand_over stop_timers drain_services stop_writers save_databases stop_databases save_files seal_hand_over; do
         kill_at "$step" node-1 "caxton move --hand-over --yes"
     done
     hand_over

@@ -6,6 +6,36 @@
 load move
 export PARTS=../orders
 
+# add_own_firewall: only the office, node-9, reaches ssh. `web` has a password, and root has the key that `revoked` names.
+add_own_firewall() {
+    on node-1 bash -ec 'apt-get install -qy --no-install-recommends nftables; useradd --create-home web; echo web:old-word | chpasswd
+        echo "table inet own { chain input { type filter hook input priority 0; tcp dport 22 ip saddr != 10.0.0.9 drop; }; }" >/etc/own.nft
+        printf "%s\n" [Service] Type=oneshot RemainAfterExit=yes "ExecStart=/usr/sbin/nft -f /etc/own.nft" [Install] WantedBy=multi-user.target \
+            >/etc/systemd/system/guard.service; systemctl enable --quiet --now guard' >&2
+    (umask 077 && on node-1 cat /tmp/key >"$BATS_FILE_TMPDIR/old-key")
+    install /dev/stdin "$BATS_FILE_TMPDIR/old-password" <<<$'#!/bin/sh\necho old-word'
+}
+
+# add_balancer: the test's web server hears of each drain and resume, with the address of the host, and whether the application runs.
+add_balancer() {
+    on node-1 install /dev/stdin /usr/local/bin/balance <<END
+#!/bin/sh
+curl -fsS -d x "$HOOK/balancer/\$1,\$(hostname -I | cut -d ' ' -f 1),\$(systemctl is-active orders)"
+END
+    as_user node-1 'sudo caxton edit services/front --merge - && sudo caxton backup now' >&2 \
+        <<<'{hosts: [node-1], unit: orders.service, drain: [/usr/local/bin/balance, drain], resume: [/usr/local/bin/balance, resume]}'
+}
+
+list_balancer_calls() {
+    jq -r '.path | select(startswith("/balancer/"))[10:]' "$HOOKED/received" | xargs
+}
+
+# log_in_as_stranger USER: at the new server, with the old key or password.
+log_in_as_stranger() {
+    outside env SSH_ASKPASS="$BATS_FILE_TMPDIR/old-password" SSH_ASKPASS_REQUIRE=force ssh -F none -n -i "$BATS_FILE_TMPDIR/old-key" -o IdentitiesOnly=yes \
+        -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o ConnectTimeout=5 -o NumberOfPasswordPrompts=1 "$1@10.0.0.2" true
+}
+
 setup_file() {
     begin_servers
     start_hook
@@ -18,7 +48,9 @@ setup_file() {
     # A snap is such a mount. The machines have no loop devices for a squashfs.
     on node-1 bash -ec 'printf "%s\n" [Mount] What=tmpfs Where=/snap/core/1 Type=tmpfs Options=ro [Install] WantedBy=multi-user.target \
         >/etc/systemd/system/snap-core-1.mount; systemctl enable --quiet --now snap-core-1.mount'
+    add_own_firewall
     set_up_watched_server --leave-out /srv/downloads
+    add_balancer
     take_new_host
     on node-2 install -D -m 600 /root/visitor.pub /root/.ssh/authorized_keys
 }
@@ -54,6 +86,17 @@ is_healthy() {
     assert_stopped node-2
 }
 
+@test "move: the prepared server admits only its caller and its own keys, also after a reboot" {
+    local user
+    wait_until 60 as_admin true </dev/null
+    LOGIN=root as_admin true </dev/null
+    for user in web root; do
+        run -255 log_in_as_stranger "$user"
+        assert_output --partial "Permission denied"
+    done
+    LOGIN=ops run -255 as_admin true </dev/null
+}
+
 @test "move: a hand-over names what stays behind, ends a login's server only if told to, and stays off after a reboot" {
     local before
     start_orders
@@ -85,6 +128,7 @@ is_healthy() {
 
     await_order 10.0.0.1
     assert_all_orders node-1
+    assert_equal "$(list_balancer_calls)" "drain,10.0.0.1,active resume,10.0.0.1,active"
     # A timer at once makes up for the run that it has missed, so the database must be there first.
     on node-1 systemctl show --property ActiveEnterTimestampMonotonic --value postgresql@17-main cx-backup-services.timer | jq -se '0 < .[0] and .[0] < .[1]'
     assert_equal "$(jq -r 'select(.path == "/page").body | select(.title | contains("this is a test") | not).status' "$HOOKED/received" | uniq | xargs)" \
@@ -109,6 +153,9 @@ is_healthy() {
     assert_json '.missing == [] and .addresses == ["10.0.0.2"] and any(.stays_behind[]; .what | test("/srv/downloads"))' true
     await_order 10.0.0.2
     assert_all_orders node-2
+    assert_equal "$(list_balancer_calls)" "drain,10.0.0.1,active resume,10.0.0.2,active"
+    LOGIN=ops as_admin true </dev/null
+    on node-2 systemctl show --property ActiveEnterTimestampMonotonic --value guard postgresql@17-main | jq -se '0 < .[0] and .[0] < .[1]'
     assert_equal "$(on node-2 ls /srv/orders/drafts | xargs)" "kept made-here"
     assert_equal "$(on node-2 bash -c 'readlink /srv/orders/files.new-host; ls -A /mnt')" /mnt
     run ! on node-2 id leaver

@@ -5,12 +5,13 @@
 #
 #   format              1
 #   units, containers   the plan of writers.jq, which is also what --undo starts
+#   drained             see recover/drain.bash
 #   has_ended_cron_jobs, stays_behind
 #   page_at, is_paged   in seconds: when undo.bash pages unless there is a successor; and whether it has
 #   code, backups       the last backups. In CONFIG.handing-over, an --undo has yet to make this code void
 #   has_successor       the storage has shown it
 #
-# CONFIG.handing-over.facts is the host.json of the last backups, from before anything was stopped.
+# CONFIG.handing-over.facts is the host.json of the last backups, from before anything was drained or stopped.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
@@ -92,9 +93,11 @@ confirm_hand_over() {
 
 # note_hand_over: cx's timers stop first, since a backup of theirs would write the same cache as host-facts.
 note_hand_over() {
+    local drained cache
     ! is_planned || return 0
-    plan_stops | jq -c --slurpfile behind "$scratch/behind.json" --argjson at $((EPOCHSECONDS + page_seconds)) \
-        '{format: 1, stays_behind: $behind[0], page_at: $at} + .' >"$scratch/note"
+    drained=$(plan_drains) cache=$(own_value data_dir)-services/$rest.cache
+    plan_stops | jq -c --slurpfile behind "$scratch/behind.json" --argjson at $((EPOCHSECONDS + page_seconds)) --argjson drained "$drained" \
+        '{format: 1, stays_behind: $behind[0], page_at: $at, $drained} + .' >"$scratch/note"
     rm -f "$facts"
     note=$CX_CONFIG.handing-over
     write_public "$note" <"$scratch/note"
@@ -103,8 +106,8 @@ note_hand_over() {
     hold_writers "cx timers"
     stop_units "cx timers"
     end_backup_jobs
-    tool "$lib/host-facts" save "$(own_value data_dir)-services/$rest.cache" </dev/null 9>&- |
-        jq -c --slurpfile behind "$scratch/behind.json" '.stays_behind = $behind[0]' | write_file "$facts" 0600
+    CX_ASK_SITES=1 tool "$lib/host-facts" save "$cache" </dev/null 9>&- |
+        jq -c --slurpfile behind "$scratch/behind.json" --argjson drained "$drained" '. + {stays_behind: $behind[0], $drained}' | write_file "$facts" 0600
 }
 
 # has_no_running_job: a job of a timer is at work until its unit is active or has ended.

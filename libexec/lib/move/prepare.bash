@@ -224,6 +224,7 @@ prepare_move() {
     report_unread_settings
     report_old_address
     end_run 'done'
+    note_gate
     add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"
     jq -n --slurpfile state "$recovering" --slurpfile missing "$scratch/missing" --arg rest "$rest" '$state[0]
         | {stage: "prepared", node_id, as_of: first(.backups[] | select(.name == $rest)).created_at, $missing, notes: (.notes + .address_notes // []),

@@ -39,6 +39,7 @@ end_silence          finish     folded  -     -        end silence
 [hand_over]
 note_hand_over       hand-over  folded  -     -        note what runs
 stop_timers          hand-over  own     -     -        stop timers and cron, and let their jobs end
+drain_services       hand-over  own     -     -        drain the services
 stop_writers         hand-over  own     -     -        stop your services and cx
 save_databases       hand-over  own     -     -        dump the databases
 stop_databases       hand-over  own     -     -        stop the databases

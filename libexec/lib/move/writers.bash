@@ -192,4 +192,5 @@ start_writers() {
         systemctl is-active --quiet -- "$unit" || timeout 5m systemctl start -- "$unit" 2>/dev/null ||
             add_missing "unit $unit" "it does not start" "sudo systemctl status ${unit@Q}"
     done
+    resume_drained "$note"
 }

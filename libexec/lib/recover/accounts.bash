@@ -96,7 +96,7 @@ keep_way_in() {
     end=$(integer -1 <<<"$4")
     if ((end >= 0 && end <= EPOCHSECONDS / 86400)); then
         add_note "The account $1 had expired on the lost host. It stays open here, so that you are not locked out: remove its old ssh keys."
-    elif [[ $2 == [*!]* && $3 == [^*!]* ]]; then
+    elif [[ $2 == [*!]* && $3 == [^*!]* ]] && ! withholds_old_login; then
         chpasswd --encrypted <<<"$1:$3"
     fi
 }

@@ -73,6 +73,7 @@ merge_old_keys() {
     if [[ -n $path && -d $kept/old$path && ! -L $kept/old$path ]]; then
         add_note "$path is a link here, and stays, since your login needs it. The old directory is $kept/old$path."
     fi
+    while IFS= read -r path; do rm -f "$kept/old$path"; done < <(list_withheld_keys)
     while IFS= read -rd '' path; do
         [[ -f /$path ]] || continue
         if is_move; then note_added_keys "/$path"; fi

@@ -111,9 +111,9 @@ write_plan() {
     mapfile -t -O "${#unready[@]}" unready < <(list_filled_mounts)
     if puts_rest_back; then is_back=true; fi
     if $is_back && is_other_release; then is_other=true; fi
-    jq -c --arg kept "$kept" --argjson is_back "$is_back" --argjson is_other "$is_other" --arg facts "$facts" --arg login "$(find_linked_login)" \
+    jq -c --arg kept "$kept" --argjson is_back "$is_back" --argjson is_other "$is_other" --arg facts "$facts" --arg login "$(find_linked_login && list_withheld_keys)" \
         --argjson disks "$(list_disks | jq -Rcn '[inputs]')" --argjson unready "$(jq -nc '$ARGS.positional' --args "${unready[@]}")" "${@:2}" '
-        {paths: ["/"], removed_to: "\($kept)/new", aside: (.sources_aside + [$login | select(. != "")])}
+        {paths: ["/"], removed_to: "\($kept)/new", aside: (.sources_aside + $login / "\n")}
         + (if $is_back then {old_dpkg: "\($kept)/work/var/lib/dpkg", host: $facts, is_other_release: $is_other, installed} else {} end)
         + ('"$1"')' "$recovering" >"$scratch/fates.json"
 }

@@ -73,6 +73,7 @@ write_config             prepare  folded  -        -               write the con
 keep_facts               host     folded  -        -               note what the lost host had
     moving note what the old host has
     keeps consent
+shut_old_accounts_out    host     folded  -        is_move         keep the old accounts out of ssh
 make_accounts            host     own     -        puts_rest_back  make the users and groups
     keeps numbers                 # this host's own accounts have left the numbers of the lost host's people
     notes accounts
@@ -128,6 +129,7 @@ restore_login            host     own     -        -               try and resto
     keeps settings of sshd
 set_up_firewall          host     own     -        -               set up the firewall
     notes firewall
+start_own_firewalls      host     folded  -        -               start your own firewall
 fetch_images             host     own     -        -               fetch the images of the containers
     keeps images until .images
 
@@ -151,6 +153,8 @@ compare_with_lost_host   host     own     -        puts_rest_back  compare this 
 check_services           finish   own     -        -               ask the sites and run the checks
 
 [work]
+resume_services          finish   folded  -        puts_rest_back  resume the drained services
+    notes drains                  # this host knows which services a hand-over has drained
 release_work             finish   folded  -        -               let jobs and agents run
 make_backup_keys         finish   folded  -        -               make backup keys
 set_up_timers            finish   folded  -        -               set up the timers

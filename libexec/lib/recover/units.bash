@@ -164,6 +164,7 @@ start_host_units() {
     else
         say "this host has no systemd: start its services yourself"
     fi
+    admit_old_accounts
     if is_rest_pending; then
         note_old_files
         if choose_backup "$rest"; then add_restored "service $rest"; fi
