@@ -167,6 +167,7 @@ END
 --finish      --undo --finish 5f3a-09c1-d27e
 --keep        --finish 5f3a-09c1-d27e --keep proxy
 --page-after  --kit kit.age --page-after 5m
+--forward-to  --finish 5f3a-09c1-d27e --forward-to 192.0.2.7
 --node-id     --watch --node-id web-1
 --finish      --finish
 --nonsense    --nonsense

@@ -38,8 +38,9 @@ measure() {
 }
 
 move_by_pipe() { # OLD NEW
-    on "$1" caxton move --hand-over --yes </dev/null | tee "$BATS_FILE_TMPDIR/hand-over" | on "$2" caxton move --finish - >"$BATS_FILE_TMPDIR/finish"
+    on "$1" caxton move --hand-over --yes --forward-to "10.0.0.${2#node-}" </dev/null | tee "$BATS_FILE_TMPDIR/hand-over" | on "$2" caxton move --finish - >"$BATS_FILE_TMPDIR/finish"
     cat "$BATS_FILE_TMPDIR"/{hand-over,finish}
+    book=$visits await_order "10.0.0.${1#node-}" >&2
     power_off "$1"
 }
 
@@ -47,7 +48,12 @@ measure_move() { # FIGURE OLD NEW
     settle "$2"
     new_server "$3"
     on "$3" caxton move "${with_kit[@]}" >&2 </dev/null
+    start_visitor "http://10.0.0.${2#node-}"
+    book=$visits await_order "10.0.0.${2#node-}"
     measure "$@" move_by_pipe "$2" "$3"
+    stop_daemon visitor
+    book=$visits assert_all_orders "$3"
+    echo "{\"$1_at_old_address\": $(book=$visits measure_gap)}" >>"$FIGURES"
 }
 
 # recover_by_hand OLD NEW: the application is frozen first, or the orders during the backup would be lost.
@@ -62,6 +68,8 @@ recover_by_hand() {
     build_parts
     add_bulk node-1 1 1
     add_history
+    on node-1 bash -ec 'echo "server { listen 80; server_name ~^[0-9.]+$; location / { proxy_pass http://127.0.0.1:8090; } }" \
+        >/etc/nginx/sites-enabled/orders; systemctl reload nginx'
     set_up_watched_server
     measure_move move node-1 node-2
     settle node-2

@@ -4,7 +4,7 @@
 
 load ../journeys/drawn
 
-book=$BATS_FILE_TMPDIR/book
+book=$BATS_FILE_TMPDIR/book visits=$BATS_FILE_TMPDIR/visits
 move_command="sudo caxton move --kit recovery-kit.age --passphrase-file passphrase --yes"
 
 # ---- the servers
@@ -45,10 +45,10 @@ as_ops() {
     on node-9 ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=error ops@10.0.0.1 "$1"
 }
 
-# move_through_pipe: the hand-over and the finish, as the guide joins them. Sets output to the result.
+# move_through_pipe [OPTION…]: the hand-over with these, and the finish, as the guide joins them. Sets output to the result.
 move_through_pipe() {
     local log=$BATS_FILE_TMPDIR/recovery
-    as_ops 'sudo caxton move --hand-over --yes' </dev/null | tee "$BATS_FILE_TMPDIR/hand-over" | as_admin 'sudo caxton move --finish -' >"$log" ||
+    as_ops "sudo caxton move --hand-over --yes $*" </dev/null | tee "$BATS_FILE_TMPDIR/hand-over" | as_admin 'sudo caxton move --finish -' >"$log" ||
         fail "exit status $?: $(tail -n 3 "$BATS_FILE_TMPDIR/hand-over" "$log")"
     output=$(tail -n 1 "$log")
 }
@@ -104,6 +104,13 @@ start_client() {
     touch "$book"
     start_daemon orders nsenter --target "$(<"$MACHINES/network.pid")" --net /usr/bin/python3 "$CX_ROOT/test/journeys/place_orders.py" "$book" \
         "${@/%/:8090${ORDER_PATH-}}"
+}
+
+# start_visitor URL: a client that knows only this. It writes $visits, where its orders have a digit more than those of $book.
+start_visitor() {
+    : >"$visits"
+    start_daemon visitor nsenter --target "$(<"$MACHINES/network.pid")" --net env FIRST_NUMBER="${EPOCHSECONDS}0000" \
+        /usr/bin/python3 "$CX_ROOT/test/journeys/place_orders.py" "$visits" "$1"
 }
 
 # start_orders: also waits until the old server has taken one.

@@ -48,6 +48,12 @@ setup_file() {
     # A snap is such a mount. The machines have no loop devices for a squashfs.
     on node-1 bash -ec 'printf "%s\n" [Mount] What=tmpfs Where=/snap/core/1 Type=tmpfs Options=ro [Install] WantedBy=multi-user.target \
         >/etc/systemd/system/snap-core-1.mount; systemctl enable --quiet --now snap-core-1.mount'
+    on node-1 bash -ec 'printf "%s\n" [Service] "ExecStart=/usr/bin/socat TCP-LISTEN:80,fork,reuseaddr TCP:127.0.0.1:8090" SuccessExitStatus=143 \
+        [Install] WantedBy=multi-user.target >/etc/systemd/system/front.service; systemctl enable --quiet --now front'
+    on node-1 bash -ec 'echo "allow 10.0.0.0/24;" >/etc/front.conf; touch /srv/logins; mkdir -p /etc/fail2ban
+        printf "%s\n" [sshd] "enabled = false" [front] "enabled = true" "filter =" "failregex = wrong password from <HOST>" "logpath = /srv/logins" \
+            "backend = polling" "maxretry = 1" "banaction = route" "ignoreself = false" "ignoreip = 192.0.2.5" >/etc/fail2ban/jail.local
+        apt-get install -qy --no-install-recommends fail2ban' >&2
     add_own_firewall
     set_up_watched_server --leave-out /srv/downloads
     add_balancer
@@ -79,6 +85,8 @@ is_healthy() {
 
     validate_result "${lines[-1]}"
     output="${lines[-1]}" assert_json '.missing == [] and .next == ["sudo caxton move --hand-over"]' true
+    output="${lines[-1]}" assert_json '[.forwarding.rules[] | "\(.path) \(.network)"]' '["/etc/front.conf 10.0.0.0/24"]'
+    jq -r '.forwarding.command | sub(".*--hand-over "; "")' <<<"${lines[-1]}" >"$BATS_FILE_TMPDIR/forward-options"
     assert_equal "$(list_storage)" "$before"
     on node-1 cx-backup records --dry-run --quiet >&2 # nothing is revoked
     on node-2 test -e /srv/orders/drafts/of-may/old
@@ -104,6 +112,8 @@ is_healthy() {
     wait_until 10 on node-1 bash -c ': </dev/tcp/127.0.0.1/7000'
     run -75 as_ops 'sudo caxton move --hand-over --yes' </dev/null
     assert_output --partial "port 7000/tcp"
+    run -65 as_ops 'sudo caxton move --hand-over --yes --force --forward-to 10.0.0.9' </dev/null
+    assert_output --partial "other ssh host keys"
     await_order 10.0.0.1
 
     enter node-1 "$(block doc/moving.md "Hand over") --page-after 1s"
@@ -147,12 +157,17 @@ is_healthy() {
     start_daemon reach nsenter --target "$(<"$MACHINES/network.pid")" --net bash -c \
         'while sleep 0.1; do timeout 0.3 bash -c ": </dev/tcp/10.0.0.1/5432" && echo "$EPOCHREALTIME"; done'
 
-    move_through_pipe
+    start_visitor http://10.0.0.1
+    book=$visits await_order 10.0.0.1
+
+    move_through_pipe "$(<"$BATS_FILE_TMPDIR/forward-options")"
 
     validate_result "$output"
     assert_json '.missing == [] and .addresses == ["10.0.0.2"] and any(.stays_behind[]; .what | test("/srv/downloads"))' true
     await_order 10.0.0.2
     assert_all_orders node-2
+    book=$visits await_order 10.0.0.1
+    book=$visits assert_all_orders node-2
     assert_equal "$(list_balancer_calls)" "drain,10.0.0.1,active resume,10.0.0.2,active"
     LOGIN=ops as_admin true </dev/null
     on node-2 systemctl show --property ActiveEnterTimestampMonotonic --value guard postgresql@17-main | jq -se '0 < .[0] and .[0] < .[1]'
@@ -166,6 +181,31 @@ is_healthy() {
     wait_until 90 has_tick_of 10.0.0.2
     assert_quiet_move
     assert_stopped node-1
+}
+
+order_at() { # MACHINE ADDRESS
+    on "$1" curl -fsS --noproxy '*' --max-time 10 "http://$2/${EPOCHREALTIME/./}"
+}
+
+has_banned() { # ADDRESSES
+    [[ $(on node-2 fail2ban-client get front banip) == "$1" ]]
+}
+
+@test "move: the old server passes visitors on until it is told to stop, also after a reboot, and fail2ban does not ban it" {
+    on node-2 bash -c 'printf "$(date +%FT%T) wrong password from %s\n" 10.0.0.1 192.0.2.5 192.0.2.66 >>/srv/logins'
+    wait_until 60 has_banned 192.0.2.66
+    reboot_machine node-1
+    run -69 as_ops 'sudo caxton status' </dev/null
+    assert_output --regexp "passed on to 10.0.0.2. The last one came at $(date -u +%Y)-.* --end-forwarding"
+    order_at node-9 10.0.0.1
+    order_at node-1 '[::1]'
+
+    as_ops "$(block doc/moving.md "Pass visitors on")" </dev/null
+
+    run -7 order_at node-9 10.0.0.1
+    run -69 as_ops 'sudo caxton move --hand-over --forward-to 10.0.0.2' </dev/null # only the office reaches ssh there
+    as_ops "sudo caxton move --hand-over $(<"$BATS_FILE_TMPDIR/forward-options")" </dev/null
+    order_at node-9 10.0.0.1
 }
 
 @test "move: the owner's certificate that bootstrap left on the old server is refused by the new one" {

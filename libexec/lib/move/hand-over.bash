@@ -10,6 +10,7 @@
 #   page_at, is_paged   in seconds: when undo.bash pages unless there is a successor; and whether it has
 #   code, backups       the last backups. In CONFIG.handing-over, an --undo has yet to make this code void
 #   has_successor       the storage has shown it
+#   forward             see forward.bash
 #
 # CONFIG.handing-over.facts is the host.json of the last backups, from before anything was drained or stopped.
 # shellcheck shell=bash
@@ -97,7 +98,8 @@ note_hand_over() {
     ! is_planned || return 0
     drained=$(plan_drains) cache=$(own_value data_dir)-services/$rest.cache
     plan_stops | jq -c --slurpfile behind "$scratch/behind.json" --argjson at $((EPOCHSECONDS + page_seconds)) --argjson drained "$drained" \
-        '{format: 1, stays_behind: $behind[0], page_at: $at, $drained} + .' >"$scratch/note"
+        --argjson forward "$forward" '{format: 1, stays_behind: $behind[0], page_at: $at, $drained, $forward} + .' >"$scratch/note"
+    end_forwarding # a reset may have left the units of an earlier move
     rm -f "$facts"
     note=$CX_CONFIG.handing-over
     write_public "$note" <"$scratch/note"
@@ -218,10 +220,11 @@ take_hand_over_back() {
 }
 
 print_hand_over() {
-    jq -c --arg node "${option[node_id]}" '{stage: "handed_over", node_id: $node, code, backups, stays_behind,
+    jq -c --arg node "${option[node_id]}" --arg visitors "$("$lib/move/describe-forwarding" "$note")" '{stage: "handed_over", node_id: $node, code, backups, stays_behind,
         next: [select(.has_successor | not) | "sudo caxton move --finish \(.code)"],
         notes: [if .has_successor then "The new server has taken over."
-                else "To go back: sudo caxton move --undo. This server pages if the new one has not taken over by \(.page_at | strftime("%H:%M")) UTC." end]}' \
+                else "To go back: sudo caxton move --undo. This server pages if the new one has not taken over by \(.page_at | strftime("%H:%M")) UTC." end,
+                ($visitors | select(. != ""))]}' \
         "$note" | print_move_result
 }
 
@@ -233,6 +236,8 @@ hand_over() {
     lock_host 60
     find_note
     if [[ $note == *.handed-over ]]; then
+        check_forward_address
+        add_forwarding
         print_hand_over
         return
     fi
@@ -241,6 +246,7 @@ hand_over() {
         say "an earlier hand-over was interrupted, so everything is started again first"
         start_again
     fi
+    check_forward_address
     check_ready
     confirm_hand_over
     begin_run move "$(jq -nc --arg node "${option[node_id]}" '{node_id: $node, stage: "hand-over"}')"

@@ -9,19 +9,27 @@ def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what |
 def others:
     (select(.old_addresses | length > 0) | "The old server has \(.old_addresses | join(" and ")), and this one has \(.addresses | join(" and "))."),
     describe_other_hosts, describe_records | plain;
+def forwarding:
+    .forwarding | values
+    | "The old server can pass its visitors on until DNS has followed. This server then sees all of them under the old one's address.",
+      (.rules | select(length > 0) | "These rules name that address or its network. Each visitor would get what they allow:",
+       (.[] | "  \(.path | plain), line \(.line): \(.network)")),
+      "For that, hand over with this instead:", "    \(.command)";
 
 if .stage == "asking" then
     behind("No backup has these, so they stay behind:"),
     "These will stop, with cron and all timers. If your login needs one of them, add --keep UNIT:",
     "  \([(.units[] | select(.was_active and (.when | IN("first", "last", "engines"))).name | rtrimstr(".service")), .containers[].name] | unique | join(", ") | plain)"
 else "", (
-    if .dry_run then missing("This would not fit:")
+    if .dry_run and .stage != "forwarding_ended" then missing("This would not fit:")
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (.notes[] | plain), missing("This does not fit yet:"),
         others, (.names | select(length > 0) | "These names must lead here after the move. Lower their TTL in DNS now:", "  \(.[] | plain)"),
         "You can fix settings and programs here: what you change only on this server stays.",
-        "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])"
+        "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])",
+        forwarding
+    elif .stage == "forwarding_ended" then .notes[]
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
         (.next[] | "Next, on the new server:", "    \(.)")

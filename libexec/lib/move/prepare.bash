@@ -228,7 +228,7 @@ prepare_move() {
     add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"
     jq -n --slurpfile state "$recovering" --slurpfile missing "$scratch/missing" --arg rest "$rest" '$state[0]
         | {stage: "prepared", node_id, as_of: first(.backups[] | select(.name == $rest)).created_at, $missing, notes: (.notes + .address_notes // []),
-           next: ["sudo caxton move --hand-over"]}' | add_addresses | add_repairs "$kept" >"$scratch/result.json"
+           next: ["sudo caxton move --hand-over"]}' | add_addresses | add_repairs "$kept" | add_forwarding_offer >"$scratch/result.json"
     note_refusals_told
     note_conflicts_told
     print_move_result <"$scratch/result.json"

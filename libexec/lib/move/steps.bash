@@ -30,6 +30,7 @@ load_databases       finish     own     -     -        load the dumps
 [claim]
 claim_name           finish     folded  -     -        show the storage that this host takes over
     notes claim                 # the revocation is stored
+spare_old_address    finish     folded  -     -        keep fail2ban from banning the old server
 
 [silence]
 end_silence          finish     folded  -     -        end silence

@@ -6,6 +6,7 @@
 source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 watch_units=/etc/systemd/system/cx-hand-over
+unit_path=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 reminder_seconds=$((4 * 3600))
 
 # look_for_successor: sets `successor` to yes, no, or why the storage can't tell. A successor has stored this node's revocation.
@@ -20,11 +21,13 @@ look_for_successor() {
 
 # ---- the timer
 
+# start_watch: before a forwarding, each run does its own waiting.
 start_watch() {
+    local pause=1min
+    if awaits_forwarding; then pause=1s; fi
     printf '%s\n' '[Unit]' 'Description=Caxton: page unless the new server of a move takes over' '[Service]' Type=oneshot \
-        Environment=PATH=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
-        'ExecStart=-/usr/bin/env caxton move --watch' TimeoutStartSec=10min | write_public "$watch_units.service"
-    printf '%s\n' '[Timer]' OnActiveSec=1min OnUnitInactiveSec=1min AccuracySec=1s '[Install]' WantedBy=timers.target | write_public "$watch_units.timer"
+        "Environment=PATH=$unit_path" 'ExecStart=-/usr/bin/env caxton move --watch' TimeoutStartSec=10min | write_public "$watch_units.service"
+    printf '%s\n' '[Timer]' "OnActiveSec=$pause" "OnUnitInactiveSec=$pause" AccuracySec=1s '[Install]' WantedBy=timers.target | write_public "$watch_units.timer"
     tool systemctl enable --quiet --now cx-hand-over.timer
 }
 
@@ -61,13 +64,16 @@ watch_for_successor() {
         return
     fi
     find_note
+    if awaits_forwarding && ! is_dry_run; then await_new_host; fi
     lock_host
     find_note
     [[ -n $note ]] && ! is_dry_run || return 0
     if has_code; then look_for_successor; fi
+    begin_forwarding "$successor"
     if [[ $successor == yes ]]; then
         send_all_clear "${option[node_id]} has moved to its new server"
-        end_watch
+        change_note 'del(.is_paged)'
+        awaits_forwarding || end_watch
     elif ((EPOCHSECONDS >= $(hand_over_value .page_at | integer))); then
         page_for_successor
     fi

@@ -67,6 +67,8 @@ export -n database_units is_failed filled                  # services.bash
 export -n lasting_options                                  # move
 export -n beside_pids                                      # move/beside.bash
 export -n note                                             # move/hand-over.bash
+export -n forward                                          # move/forward.bash
+export -n watch_units unit_path                            # move/undo.bash
 export -n scratch_appended scratch_shared scratch_returned # scratch.bash
 export -n step_titles folded_steps fold_end fold_title     # ../steps.bash
 export -n own_folder service_config                        # ../person.bash
