@@ -22,12 +22,15 @@ int64_t cx_recovery_held_since_ms(const char *config_path)
 
 cx_move_part cx_recovery_find_move(const char *config_path)
 {
+    CX_AUTO(cx_free) char *taken = cx_format("%s.taken-back", config_path);
     CX_AUTO(cx_free) char *handed = cx_format("%s.handed-over", config_path);
     CX_AUTO(cx_free) char *handing = cx_format("%s.handing-over", config_path);
     CX_AUTO(cx_free) char *path = cx_format("%s.recovering", config_path);
     CX_AUTO(cx_json_free) json_t *note = NULL;
     cx_err ignored; /* such a note holds all work back already */
 
+    if (cx_exists(taken))
+        return CX_MOVE_TAKEN_BACK;
     if (cx_exists(handing))
         return CX_MOVE_HANDING_OVER;
     if (cx_exists(handed))
@@ -36,6 +39,14 @@ cx_move_part cx_recovery_find_move(const char *config_path)
                    json_is_true(json_object_get(note, "awaits_claim"))
                ? CX_MOVE_ARRIVING
                : CX_MOVE_NONE;
+}
+
+void cx_recovery_note_taken_back(const char *config_path)
+{
+    CX_AUTO(cx_free) char *path = cx_format("%s.taken-back", config_path);
+    cx_err ignored; /* it is there already, or the caller is not root */
+
+    (void)!cx_create(path, 0644, cx_bytes_of(""), &ignored);
 }
 
 bool cx_recovery_read_given_up(const char *config_path, const char *node_id, json_t **services,

@@ -22,9 +22,12 @@ typedef enum cx_move_part {
     CX_MOVE_HANDING_OVER, /* it stops its work, and makes its last backups */
     CX_MOVE_HANDED_OVER,  /* it has made them */
     CX_MOVE_ARRIVING,     /* it is the new host, and the old one may still take the move back */
+    CX_MOVE_TAKEN_BACK,   /* it is the new host, and the old one serves again */
 } cx_move_part;
 
 cx_move_part cx_recovery_find_move(const char *config_path);
+/* Makes the empty file CONFIG.taken-back, on which systemd has `caxton move --watch` stop this host. */
+void cx_recovery_note_taken_back(const char *config_path);
 /* Reads which services of this node a recovery has given up: {SERVICE: TIME}, or NULL. Their backups up to then have data that
  * no later one has. */
 CX_MUST_CHECK bool cx_recovery_read_given_up(const char *config_path, const char *node_id,

@@ -19,10 +19,11 @@ bool cx_recorded_keys_sign(const json_t *nodes, EVP_PKEY *authority_key, json_t 
 /* A state of a later release ranks with `withdrawn`. */
 static int rank_state(const char *state)
 {
-    return state[0] == '\0'                ? 0
-           : strcmp(state, "current") == 0 ? 1
-           : strcmp(state, "earlier") == 0 ? 2
-                                           : 3;
+    return state[0] == '\0'                   ? 0
+           : strcmp(state, "current") == 0    ? 1
+           : strcmp(state, "earlier") == 0    ? 2
+           : strcmp(state, "taken_back") == 0 ? 4
+                                              : 3;
 }
 
 bool cx_recorded_keys_merge(const json_t *statement, const cx_trust *trust, json_t *nodes,
@@ -49,6 +50,11 @@ bool cx_recorded_keys_merge(const json_t *statement, const cx_trust *trust, json
                 json_object_set(known, key, state);
     }
     return true;
+}
+
+bool cx_recorded_keys_is_taken_back(const json_t *nodes, const char *node_id, const char *key)
+{
+    return cx_json_has_text(json_object_get(nodes, node_id), key, "taken_back");
 }
 
 bool cx_recorded_keys_allow(const json_t *nodes, const char *node_id, const char *key)

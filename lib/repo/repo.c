@@ -10,6 +10,7 @@
 #include "base/time.h"
 #include "repo/catalog.h"
 #include "repo/search.h"
+#include "repo/taken_back.h"
 
 enum { REPO_JSON_MAX = 64 * 1024 };
 
@@ -73,13 +74,17 @@ void cx_repo_close(cx_repo **owner)
     cx_free(&repo->name);
     cx_earlier_keys_free(&repo->earlier_keys);
     cx_earlier_keys_free(&repo->stated_keys);
+    cx_earlier_keys_free(&repo->taken_back_keys);
+    cx_free(&repo->taken_back_cache);
     cx_free(&repo);
 }
 
 void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id)
 {
-    if (strcmp(repo->node_id, own_node_id) == 0)
-        cx_earlier_keys_read(key_folder, &repo->earlier_keys);
+    if (strcmp(repo->node_id, own_node_id) != 0)
+        return;
+    cx_earlier_keys_read(key_folder, &repo->earlier_keys);
+    cx_taken_back_read(repo, key_folder);
 }
 
 bool cx_repo_trust_only(cx_repo *repo, const char *key_file, cx_minisign_public *key, cx_err *err)
@@ -91,6 +96,8 @@ bool cx_repo_trust_only(cx_repo *repo, const char *key_file, cx_minisign_public 
     *key = given.key;
     repo->accepts_earlier_keys = false;
     cx_earlier_keys_trust(&repo->earlier_keys, &given);
+    if (cx_earlier_keys_find(&repo->taken_back_keys, key) != NULL)
+        cx_earlier_keys_free(&repo->taken_back_keys);
     return true;
 }
 
@@ -177,7 +184,8 @@ static bool put_repo_json(cx_repo *repo, const json_t *json, cx_put how, cx_err 
     return cx_dest_put(repo->dest, key, cx_bytes_of(text), how, err);
 }
 
-/* For readers without keys of their own. A storage that refuses this still gets its backups. */
+/* For readers without keys of their own. A storage that refuses this still gets its backups. A key that was taken back is dropped,
+ * so that such a reader does not prune its backups. */
 static void pass_key_on(cx_repo *repo, json_t *json, const char *sign_text)
 {
     json_t *old = json_object_get(json, "sign_key");
@@ -186,12 +194,15 @@ static void pass_key_on(cx_repo *repo, json_t *json, const char *sign_text)
 
     if (!cx_minisign_parse_public(cx_bytes_of(cx_json_text_or_empty(json, "sign_key")), "", &key,
                                   &ignored) ||
-        strcmp(json_string_value(old), sign_text) == 0 ||
-        cx_earlier_keys_find(&repo->earlier_keys, &key) == NULL)
+        strcmp(json_string_value(old), sign_text) == 0)
         return;
-    if (!json_is_array(json_object_get(json, "earlier_keys")))
-        json_object_set_new(json, "earlier_keys", json_array());
-    json_array_append(json_object_get(json, "earlier_keys"), old);
+    if (cx_earlier_keys_find(&repo->taken_back_keys, &key) == NULL) {
+        if (cx_earlier_keys_find(&repo->earlier_keys, &key) == NULL)
+            return;
+        if (!json_is_array(json_object_get(json, "earlier_keys")))
+            json_object_set_new(json, "earlier_keys", json_array());
+        json_array_append(json_object_get(json, "earlier_keys"), old);
+    }
     json_object_set_new(json, "sign_key", json_string(sign_text));
     (void)!put_repo_json(repo, json, CX_PUT_REPLACE, &ignored);
 }
@@ -349,7 +360,7 @@ void cx_stored_backups_sort(cx_stored_backups *backups)
         qsort(backups->items, backups->count, sizeof *backups->items, compare_backups);
 }
 
-bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
+bool cx_repo_every_backup(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
 {
     if (!cx_repo_check_format(repo, err))
         return false;
@@ -369,6 +380,27 @@ bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
     }
     mark_future(repo, backups);
     cx_stored_backups_sort(backups);
+    return cx_taken_back_mark(repo, backups, err);
+}
+
+static void free_backup(cx_stored_backup *backup)
+{
+    cx_free(&backup->id);
+    cx_free(&backup->name);
+}
+
+bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
+{
+    size_t kept = 0;
+
+    if (!cx_repo_every_backup(repo, backups, err))
+        return false;
+    for (size_t i = 0; i < backups->count; i++)
+        if (!backups->items[i].is_taken_back)
+            backups->items[kept++] = backups->items[i];
+        else
+            free_backup(&backups->items[i]);
+    backups->count = kept;
     return true;
 }
 
@@ -429,12 +461,6 @@ bool cx_repo_find_name(cx_repo *repo, const cx_stored_backups *all, cx_err *err)
         }
     repo->name = all->count > 0 ? cx_strdup(all->items[0].name) : NULL;
     return true;
-}
-
-static void free_backup(cx_stored_backup *backup)
-{
-    cx_free(&backup->id);
-    cx_free(&backup->name);
 }
 
 bool cx_repo_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)

@@ -29,8 +29,10 @@ typedef struct cx_repo {
     bool is_expected;
     char *missed_id; /* the last of those backups, if a writer was refused for their lack */
     bool is_known;   /* its format was looked at */
-    cx_earlier_keys stated_keys;  /* of repo.json: they prove only that a manifest is intact */
-    cx_earlier_keys earlier_keys; /* one with a list signs nothing else, also as the given key */
+    cx_earlier_keys stated_keys;     /* of repo.json: they prove only that a manifest is intact */
+    cx_earlier_keys earlier_keys;    /* one with a list signs nothing else, also as the given key */
+    cx_earlier_keys taken_back_keys; /* see repo/taken_back.h */
+    char *taken_back_cache;
     /* Set by a reader: a manifest may be signed by an earlier key instead of the given one. A writer builds only on its own. */
     bool accepts_earlier_keys;
     bool has_used_earlier_key; /* for the manifest that was checked last */
@@ -57,6 +59,7 @@ typedef struct cx_stored_backup {
     bool is_complete; /* a signature is there, alone or in the spare */
     bool has_manifest, has_signature, is_removed;
     bool is_future;                  /* by its date, it has not been made yet */
+    bool is_taken_back;              /* see repo/taken_back.h */
     int64_t spare_bytes, pair_bytes; /* the pair is the manifest and its signature */
     int64_t index_bytes;             /* of format 1; 0: there is no index */
     size_t accepted_loss;            /* a person knows that it lacks so many pieces */
@@ -100,6 +103,8 @@ CX_MUST_CHECK bool cx_repo_check_format(cx_repo *repo, cx_err *err);
 CX_MUST_CHECK bool cx_repo_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err);
 /* The same, whatever their names. */
 CX_MUST_CHECK bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err);
+/* The same, with those of a move that was taken back. */
+CX_MUST_CHECK bool cx_repo_every_backup(cx_repo *repo, cx_stored_backups *backups, cx_err *err);
 /* NOT_FOUND when the destination has neither repo.json nor a backup of this node: the path is wrong, or its disk is not
  * mounted. */
 CX_MUST_CHECK bool cx_repo_check_exists(cx_repo *repo, cx_err *err);

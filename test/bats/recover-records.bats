@@ -227,6 +227,45 @@ trusted_backup() {
     run ! by_hand "$honest"
 }
 
+@test "the backups of a key that an owner has taken back are neither the newest nor pruned, until they are discarded" {
+    local own other late key url=https://$NETWORK.11:8443
+    start_daemon ca local-cluster exec 1 -- cx-ca serve --listen "${url#*//}"
+    wait_until 10 grep -qs '"event":"ready"' "$BATS_TEST_TMPDIR/ca.log"
+    copy_storage
+    copy_host
+    rm -f "$home"/backup/{sign.*,recorded-keys.json}
+    cx-backup keygen --quiet
+    cp -a "$home" "$home-new"
+    cp "$CX_CLUSTER_DIR"/operator/operator.* "$home/certs"
+    echo "ca_url: $url" >>"$CX_CONFIG"
+    rm -r "$copy/local/node-2"
+    cx-backup records --repo "$copy" --replace-key
+    own=$(cx-backup create --quiet --repo "$copy" --type full | jq -r .id)
+    as_new() { CX_CONFIG=$home-new/config.yaml "$@"; }
+    rm "$home-new"/backup/sign.*
+    as_new cx-backup keygen --quiet
+    as_new cx-backup records --repo "$copy"
+    other=$(as_new cx-backup create --quiet --repo "$copy" --type full | jq -r .id)
+    key=$(sed -n 2p "$home-new/backup/sign.pub")
+
+    cx-backup records --repo "$copy" --take-back "$key"
+
+    cx-backup list --repo "$copy" >/dev/null
+    late=$(as_new cx-backup create --quiet --repo "$copy" --type full | jq -r .id)
+    run -0 survey --repo "$copy"
+    assert_json '.hosts[1].backups | map([.id, .skipped])' "[[\"$own\",[]]]"
+    run -0 --separate-stderr cx-restore run --latest --repo "$copy" --target "$home/restored"
+    assert_output --partial "$own"
+    cx-backup verify --all --repo "$copy"
+    run -0 --separate-stderr cx-backup prune --repo "$copy" --keep-last 1 --grace 0s --discard-doubtful
+    validate_schema cx-backup-prune
+    assert_json '[.removed, .segments_removed, .segments_pending, ([.kept[] | select(.reason == "taken_back").id] | sort)]' \
+        "$(jq -nc '[[], 0, 0, ($ARGS.positional | sort)]' --args "$other" "$late")"
+    cx-backup verify "$late" --repo "$copy" --trusted-key "$home-new/backup/sign.pub"
+    run -0 --separate-stderr cx-backup prune --repo "$copy" --discard-taken-back
+    assert_json '[.kept[].id, (.removed | length)]' "[\"$own\",2]"
+}
+
 @test "after two new CAs, the backups of a lost host still count; the old CA and the old disk vouch for no new one" {
     local kit=$BATS_TEST_TMPDIR/kit before step
     copy_storage

@@ -39,6 +39,14 @@ static void note_line(struct recorded *recorded, json_t *line)
                                             : "earlier"));
     json_object_set_new(keys, cx_json_text_or_empty(line, "sign_key"), json_string("current"));
     json_object_set(recorded->newest, node_id, line);
+
+    const json_t *taken;
+    size_t at;
+
+    /* A key that this CA has recorded is older than the move. */
+    json_array_foreach (json_object_get(line, "takes_back"), at, taken)
+        if (json_is_string(taken) && json_object_get(keys, json_string_value(taken)) == NULL)
+            json_object_set_new(keys, json_string_value(taken), json_string("taken_back"));
 }
 
 static bool read_recorded(ca_store *store, struct recorded *recorded, cx_err *err)
@@ -95,6 +103,7 @@ struct request {
     cx_identity who;
     X509 *cert;
     json_t *fields;
+    json_t *takes_back; /* keys, of an owner's order; borrowed. NULL: none */
 };
 
 static void free_request(struct request *request)
@@ -103,11 +112,31 @@ static void free_request(struct request *request)
     cx_json_free(&request->fields);
 }
 
+static bool is_key_line(const char *text, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer key = {0};
+
+    return strlen(text) == KEY_LINE_SIZE && cx_from_base64(text, KEY_LINE_SIZE, &key, err);
+}
+
+static bool read_taken_back(struct request *request, cx_err *err)
+{
+    const json_t *key;
+    size_t at;
+
+    request->takes_back = json_object_get(request->fields, "takes_back");
+    if (request->takes_back != NULL && request->who.kind != CX_IDENTITY_OPERATOR)
+        return cx_fail(err, CX_PERMISSION, "only an owner takes a move back");
+    json_array_foreach (request->takes_back, at, key)
+        if (!is_key_line(json_string_value(key) ?: "", err))
+            return cx_fail(err, CX_INVALID, "takes_back: not a minisign key");
+    return true;
+}
+
 /* The order is of the node itself, or of an owner. */
 static bool read_request(ca_store *store, const json_t *order, struct request *request, cx_err *err)
 {
     CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer key = {0};
     const char *text = NULL;
     char serial[CX_SERIAL_SIZE];
     bool is_revoked;
@@ -118,11 +147,10 @@ static bool read_request(ca_store *store, const json_t *order, struct request *r
         !cx_json_parse(cx_bytes_of(text), SERVE_BODY_MAX, "order", &request->fields, err) ||
         !cx_json_need_text(request->fields, "order", "node_id", &request->node_id, err) ||
         !cx_json_need_text(request->fields, "order", "sign_key", &request->sign_key, err) ||
-        !cx_check_id("node_id", request->node_id, err))
+        !cx_check_id("node_id", request->node_id, err) || !read_taken_back(request, err))
         return false;
     if (!cx_json_has_text(request->fields, "kind", "record_backup_key") ||
-        strlen(request->sign_key) != KEY_LINE_SIZE ||
-        !cx_from_base64(request->sign_key, KEY_LINE_SIZE, &key, err))
+        !is_key_line(request->sign_key, err))
         return cx_fail(err, CX_INVALID, "the order does not ask to record a minisign key");
     cx_cert_serial(request->cert, serial);
     if (!ca_db_is_revoked(store->db, serial, &is_revoked, err))
@@ -141,10 +169,11 @@ static bool add_line(ca_store *store, const struct request *request, bool withdr
     cx_key_id(X509_get0_pubkey(request->cert), key_id);
     cx_identity_uri(&request->who, uri);
     return serve_audit(store, "backup_key_recorded",
-                       json_pack("{s:s, s:s, s:b, s:s, s:s, s:I, s:s}", "name", request->node_id,
-                                 "sign_key", request->sign_key, "withdraws", withdraws, "by", uri,
-                                 "key_sha256", key_id, "at_ms", (json_int_t)store->now_ms, "from",
-                                 store->peer),
+                       json_pack("{s:s, s:s, s:b, s:s, s:s, s:I, s:s, s:O*}", "name",
+                                 request->node_id, "sign_key", request->sign_key, "withdraws",
+                                 withdraws, "by", uri, "key_sha256", key_id, "at_ms",
+                                 (json_int_t)store->now_ms, "from", store->peer, "takes_back",
+                                 request->takes_back),
                        err);
 }
 
@@ -156,6 +185,9 @@ static bool record_key(ca_store *store, const struct request *request, struct re
     const bool is_owner = request->who.kind == CX_IDENTITY_OPERATOR;
     bool is_free = current == NULL;
 
+    /* The new line also keeps is_new_host from taking the certificate of the way back for that of another host. */
+    if (request->takes_back != NULL && cx_json_has_text(current, "sign_key", request->sign_key))
+        return add_line(store, request, false, err) && read_recorded(store, recorded, err);
     if (json_object_get(json_object_get(recorded->nodes, request->node_id), request->sign_key) !=
         NULL)
         return true;

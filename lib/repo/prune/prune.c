@@ -150,7 +150,7 @@ static bool look_around(struct prune *prune, cx_err *err)
 
     prune->host_ms = cx_wall_ms();
     return cx_dest_now(repo->dest, &prune->now_ms, err) &&
-           cx_repo_all_backups(repo, &prune->stored, err) &&
+           cx_repo_every_backup(repo, &prune->stored, err) &&
            cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err) &&
            cx_prune_open_segments(prune, err) && cx_prune_open_packs(prune, err);
 }

@@ -25,8 +25,9 @@ typedef struct cx_prune_spec {
     const cx_list *discard; /* ids that go whatever their age; not the node's last good full one */
     const json_t
         *given_up; /* {NAME: TIME}: its backups up to then stay, unless discarded; may be NULL */
-    bool discards_doubtful; /* all backups with a problem go */
-    bool accepts_loss;      /* what signed backups lack today stops being a problem */
+    bool discards_doubtful;   /* all backups with a problem go */
+    bool discards_taken_back; /* see repo/taken_back.h */
+    bool accepts_loss;        /* what signed backups lack today stops being a problem */
     int64_t lock_wait_ms;
     bool dry_run;
     /* Gets the plan before the first backup goes; may be NULL. */
@@ -42,8 +43,10 @@ typedef struct cx_pruned_backup {
     bool is_full;
     int64_t arrived_ms;
     bool kept;
+    bool is_taken_back;
     bool is_counted; /* it is known what it needs */
-    /* Of cx_retention_word, or "incomplete", "discarded", "clock", "given_up", "damaged", "unreadable", "other_key". */
+    /* Of cx_retention_word, or "incomplete", "discarded", "clock", "given_up", "damaged", "unreadable", "other_key",
+     * "taken_back". */
     const char *reason;
     char *
         problem; /* why it is not known to be good; NULL: it is good, unfinished, or its loss is accepted */

@@ -159,7 +159,7 @@ static bool count_latecomers(struct prune *prune, cx_err *err)
 
     if (!cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err) ||
         !cx_prune_check_lock(prune, 0, err) || !cx_writers_clear(repo, &prune->writers, err) ||
-        !cx_repo_all_backups(repo, &now, err))
+        !cx_repo_every_backup(repo, &now, err))
         return false;
     for (size_t i = 0; i < prune->stored.count; i++)
         if (prune->stored.items[i].is_complete)

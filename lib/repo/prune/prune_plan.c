@@ -177,6 +177,11 @@ static bool judge_backup(struct prune *prune, cx_stored_backup *stored, cx_reten
         return is_discarded(prune, stored->id) || (spec->discards_doubtful && is_lasting(err)) ||
                fail_unreadable(stored, err);
     }
+    if (stored->is_taken_back && !counted.is_trusted && counted.is_known) {
+        pruned->is_taken_back = pruned->is_counted = true;
+        pruned->reason = "taken_back";
+        return true;
+    }
     if (spec->discards_doubtful && !counted.is_trusted &&
         !is_refused_again(prune, stored, &counted.refusal)) {
         *err = counted.refusal;
@@ -273,7 +278,8 @@ static bool plan_name(struct prune *prune, const char *name, cx_err *err)
     cx_retention_plan(backups, count, &spec->retention,
                       prune->now_ms < prune->host_ms ? prune->now_ms : prune->host_ms, reasons);
     for (size_t i = 0; i < count; i++)
-        if (is_discarded(prune, planned[i].id) &&
+        if ((is_discarded(prune, planned[i].id) ||
+             (planned[i].is_taken_back && spec->discards_taken_back)) &&
             !(name == NULL && cx_retention_is_last(backups, count, i))) {
             planned[i].kept = false;
             planned[i].reason = "discarded";

@@ -232,7 +232,8 @@ static bool store_content(const cx_run *run, const cx_config *config,
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;
     backup_store_records(run, config, &place.repos);
-    if (!backup_make(run, config, &repos, &keys, &job, document, err))
+    if ((place.repos.count == 0 && !backup_check_not_moving(run, err)) ||
+        !backup_make(run, config, &repos, &keys, &job, document, err))
         return false;
     if (option->allow_missing) /* an emptied storage has taken no records before the backup */
         backup_store_records(run, config, &place.repos);

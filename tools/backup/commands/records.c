@@ -24,7 +24,7 @@ enum { TIMEOUT_MS = 8000, CHILD_MS = 60 * 1000, RECHECK_MS = 60 * 60 * 1000 };
 enum { KEPT = 10, NOTE_MAX = 256 * 1024 };
 
 struct records_options {
-    cx_list repos;
+    cx_list repos, taken_back;
     const char *crl;
     bool if_due, replace_key;
 };
@@ -39,6 +39,9 @@ static const cx_option options[] = {
     {"replace-key", CX_FLAG(struct records_options, replace_key), NULL, NULL,
      "with an owner's certificate: the CA records this host's signing key in place of another, "
      "whose backups a recovery then refuses"},
+    {"take-back", CX_LIST(struct records_options, taken_back), "KEY", NULL,
+     "for caxton move --take-back, with an owner's certificate: the server that signs with this "
+     "key must stop, and its backups do not count"},
     {0},
 };
 
@@ -417,7 +420,8 @@ static bool records_run(cx_run *run, const void *parsed, cx_err *err)
     if (access(of_ca, R_OK) == 0 && !add_crl(&records, of_ca, &ignored))
         json_object_set_new(records.problems, "crl", cx_json_text(ignored.message));
     if ((dests == &own && policy != NULL && !backup_policy_destinations(config, &own, err)) ||
-        !backup_record_key(run, config, option->replace_key, &records.key, err))
+        !backup_record_key(run, config, option->replace_key || option->taken_back.count > 0,
+                           &option->taken_back, &records.key, err))
         return false;
     if (dests->count > 0) {
         if (dests == &own && !backup_check_not_moving(run, err))

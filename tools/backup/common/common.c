@@ -84,6 +84,10 @@ bool backup_check_not_moving(const cx_run *run, cx_err *err)
 {
     const cx_move_part part = run->dry_run ? CX_MOVE_NONE : cx_recovery_find_move(run->config_path);
 
+    if (part == CX_MOVE_TAKEN_BACK)
+        return cx_fail(err, CX_BUSY,
+                       "the move to this host was taken back, so it stores and prunes nothing") ||
+               cx_hint(err, "sudo caxton status says how to get at its data");
     if (part == CX_MOVE_HANDED_OVER)
         return cx_fail(err, CX_BUSY,
                        "this host has handed over, so it stores and prunes nothing") ||

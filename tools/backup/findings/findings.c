@@ -6,6 +6,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "config/recovery.h"
 #include "config/settings.h"
 #include "repo/home.h"
 #include "repo/needs.h"
@@ -246,14 +247,18 @@ bool backup_check_own_key(const cx_run *run, const cx_config *config, cx_repo *r
     CX_AUTO(cx_free) char *path = backup_key_path(run, backup_trusted_file);
     CX_AUTO(cx_free) char *ca_file = cx_settings_path(config, "trust/ca.crt");
     cx_minisign_public key;
+    bool is_taken_back = false;
 
     if (!cx_settings_opted_in(config))
         return true;
 
-    bool counts =
-        cx_minisign_read_public(path, &key, err) && backup_survey_key(repo, ca_file, &key, err);
+    bool counts = cx_minisign_read_public(path, &key, err) &&
+                  backup_survey_key(repo, ca_file, &key, &is_taken_back, err);
 
-    if (counts || err->code == CX_REVOKED) {
+    if (is_taken_back) { /* the stop of this host pages, so no alert does */
+        if (!run->dry_run)
+            cx_recovery_note_taken_back(config->path);
+    } else if (counts || err->code == CX_REVOKED) {
         CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(run, repo, false);
 
         cx_findings_set_state(entry.json, "revoked", counts ? NULL : err->message);

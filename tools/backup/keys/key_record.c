@@ -60,13 +60,14 @@ static bool open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
     return cx_tls_open(&(cx_tls_files){.ca = ca_file, .cluster = config->cluster}, tls, err);
 }
 
-static bool sign_request(const cx_config *config, const char *key, bool as_owner, json_t **request,
-                         cx_err *err)
+static bool sign_request(const cx_config *config, const char *key, bool as_owner,
+                         const cx_list *taken_back, json_t **request, cx_err *err)
 {
     CX_AUTO(api_credentials_free) api_credentials signer = {0};
     CX_AUTO(cx_json_free)
-    json_t *fields = json_pack("{s:s, s:s, s:s}", "kind", "record_backup_key", "node_id",
-                               config->node_id, "sign_key", key);
+    json_t *fields = json_pack("{s:s, s:s, s:s, s:o*}", "kind", "record_backup_key", "node_id",
+                               config->node_id, "sign_key", key, "takes_back",
+                               taken_back->count > 0 ? cx_json_texts(taken_back) : NULL);
     CX_AUTO(cx_free) char *text = cx_json_line(fields);
     CX_AUTO(cx_free) char *of_node = cx_config_cert(config, "node.crt");
     CX_AUTO(cx_stop_acting) cx_acting acting = {0};
@@ -94,11 +95,12 @@ static void judge_key(const cx_config *config, const json_t *recorded, const cha
 }
 
 static bool refresh_record(const cx_config *config, cx_tls *tls, const char *path, const char *key,
-                           bool as_owner, backup_key_record *record, cx_err *err)
+                           bool as_owner, const cx_list *taken_back, backup_key_record *record,
+                           cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *request = NULL, *statement = NULL, *recorded = json_object();
 
-    if (!sign_request(config, key, as_owner, &request, err) ||
+    if (!sign_request(config, key, as_owner, taken_back, &request, err) ||
         !ask_ca(tls, config->ca_url, request, &statement, recorded, err))
         return false;
 
@@ -111,7 +113,7 @@ static bool refresh_record(const cx_config *config, cx_tls *tls, const char *pat
 }
 
 bool backup_record_key(const cx_run *run, const cx_config *config, bool as_owner,
-                       backup_key_record *record, cx_err *err)
+                       const cx_list *taken_back, backup_key_record *record, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = backup_key_path(run, backup_recorded_file);
     CX_AUTO(cx_free) char *public_path = backup_key_path(run, backup_trusted_file);
@@ -137,8 +139,8 @@ bool backup_record_key(const cx_run *run, const cx_config *config, bool as_owner
         return !as_owner || cx_fail(err, CX_PERMISSION, "this host's keys are not yours") ||
                cx_hint(err,
                        "sudo caxton backup keygen, then sudo caxton backup records --replace-key");
-    if (run->dry_run || (record->is_recorded && stat(path, &about) == 0 &&
+    if (run->dry_run || (record->is_recorded && taken_back->count == 0 && stat(path, &about) == 0 &&
                          llabs(time(NULL) - about.st_mtime) < FRESH_SECONDS))
         return true;
-    return refresh_record(config, tls, path, key, as_owner, record, err) || !as_owner;
+    return refresh_record(config, tls, path, key, as_owner, taken_back, record, err) || !as_owner;
 }

@@ -13,9 +13,11 @@ typedef struct backup_key_record {
 } backup_key_record;
 
 /* For whoever holds the signing key; others only read the last answer. The CA is asked at most once an hour when all is well.
- * as_owner: the caller's certificate replaces a recorded key. Only then is it an error when the CA does not answer. */
+ * as_owner: the caller's certificate replaces a recorded key, and takes back the keys with these lines. Only then is it an error
+ * when the CA does not answer. */
 CX_MUST_CHECK bool backup_record_key(const cx_run *run, const cx_config *config, bool as_owner,
-                                     backup_key_record *record, cx_err *err);
+                                     const cx_list *taken_back, backup_key_record *record,
+                                     cx_err *err);
 void backup_key_record_free(backup_key_record *record);
 /* Adds what the CA at this address says of these nodes to `recorded`. */
 CX_MUST_CHECK bool backup_ask_recorded_keys(const char *url, const char *ca_file,

@@ -67,7 +67,6 @@ CX_MUST_CHECK bool record_proof_parse_retired(cx_bytes bytes, const json_t *reti
 
 /* Adds a record `keys-` to `recorded`, if a trusted CA has signed it. */
 void record_keys_merge(cx_bytes bytes, const cx_trust *trust, json_t *recorded);
-bool record_keys_allow(const json_t *recorded, const char *node_id, const cx_minisign_public *key);
 /* The text of a record `earlier-`; caller owns. */
 char *record_earlier_text(const cx_earlier_key *earlier, const cx_minisign_secret *sign_key);
 /* Adds the key of such a record to `keys`, if the signer has signed it. */

@@ -205,13 +205,6 @@ void record_keys_merge(cx_bytes bytes, const cx_trust *trust, json_t *recorded)
             cx_recorded_keys_merge(statement, trust, recorded, &ignored));
 }
 
-bool record_keys_allow(const json_t *recorded, const char *node_id, const cx_minisign_public *key)
-{
-    CX_AUTO(cx_free) char *line = cx_repo_key_line(key);
-
-    return cx_recorded_keys_allow(recorded, node_id, line);
-}
-
 char *record_earlier_text(const cx_earlier_key *earlier, const cx_minisign_secret *sign_key)
 {
     CX_AUTO(cx_free) char *text = cx_earlier_key_text(earlier);

@@ -101,7 +101,7 @@ bool survey_save_file(const struct survey *survey, const char *kind, const char 
 /* ---- backups */
 
 /* Why a key that is known, and has signed a backup, does not count for it. */
-enum refusal { NOT_REFUSED, NOT_RECORDED, NOT_LISTED, TOO_LATE };
+enum refusal { NOT_REFUSED, NOT_RECORDED, NOT_LISTED, TOO_LATE, TAKEN_BACK };
 
 static const char *const refusals[] = {
     [NOT_RECORDED] =
@@ -113,6 +113,7 @@ static const char *const refusals[] = {
     [TOO_LATE] =
         "it arrived after the host's certificate was revoked, or its CA replaced. If a second "
         "cluster did that, or the storage is a later copy",
+    [TAKEN_BACK] = "it is of the new server of a move that was taken back. If you want that",
 };
 
 static enum refusal judge_signer(const struct host *host, cx_repo *repo,
@@ -123,7 +124,7 @@ static enum refusal judge_signer(const struct host *host, cx_repo *repo,
     const int64_t until_ms = survey_key_valid_until(host, key);
 
     if (until_ms == 0)
-        return NOT_RECORDED;
+        return survey_is_taken_back(host, key) ? TAKEN_BACK : NOT_RECORDED;
     if (earlier != NULL && !cx_earlier_key_has_listed(earlier, manifest))
         return NOT_LISTED;
     if (until_ms != INT64_MAX && !cx_repo_had_manifest(repo, backup->id, key, manifest, until_ms))
@@ -315,6 +316,8 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
                      try_to_open(survey, repo, manifest, &why);
         int64_t rank = rank_backup(backup, manifest);
 
+        if (refusal == TAKEN_BACK)
+            continue;
         if (opens && manifest->followed_by != NULL && !backup->is_future &&
             !survey->spec->only_newest)
             rank = rank_dump(survey, &stored, i, manifest->followed_by, rank);

@@ -33,9 +33,10 @@ CX_MUST_CHECK bool backup_survey_storage(const backup_survey_spec *spec, json_t 
 /* ---- survey_repo.c: the same verdict on the keys of one repository. It needs no kit, only the CA's certificate. */
 
 /* Whether a recovery would take a backup that this key signs now. REVOKED or UNAUTHENTICATED: it would not. UNAVAILABLE: the
- * storage can't tell. */
+ * storage can't tell. REVOKED with *is_taken_back: the CA says that the move to this host was taken back. */
 CX_MUST_CHECK bool backup_survey_key(cx_repo *repo, const char *ca_file,
-                                     const cx_minisign_public *key, cx_err *err);
+                                     const cx_minisign_public *key, bool *is_taken_back,
+                                     cx_err *err);
 /* For a machine that lacks the node's public keys: finds that of its newest proof, and makes the others the repository's earlier
  * keys. NOT_FOUND: no proof counts. */
 CX_MUST_CHECK bool backup_survey_signers(cx_repo *repo, const char *ca_file,

@@ -226,6 +226,15 @@ int64_t survey_key_valid_until(const struct host *host, const cx_minisign_public
     return until_ms;
 }
 
+bool survey_is_taken_back(const struct host *host, const cx_minisign_public *key)
+{
+    for (size_t i = 0; i < host->proof_count; i++)
+        if (memcmp(&host->proofs[i].record.sign_key, key, sizeof *key) == 0 &&
+            host->proofs[i].is_taken_back)
+            return true;
+    return false;
+}
+
 static bool add_kit_key(const struct survey *survey, struct host *host, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(survey->spec->kit_dir, backup_trusted_file);
@@ -259,9 +268,14 @@ static void take_earlier_key(struct host *host, const struct earlier_record *rec
  * key with a list counts by that list. */
 static void apply_recorded_keys(const struct survey *survey, struct host *host)
 {
-    for (size_t i = 0; i < host->proof_count; i++)
-        host->proofs[i].is_refused =
-            !record_keys_allow(survey->recorded, host->node_id, &host->proofs[i].record.sign_key);
+    for (size_t i = 0; i < host->proof_count; i++) {
+        struct proof *proof = &host->proofs[i];
+        CX_AUTO(cx_free) char *line = cx_repo_key_line(&proof->record.sign_key);
+
+        proof->is_refused = !cx_recorded_keys_allow(survey->recorded, host->node_id, line);
+        proof->is_taken_back =
+            cx_recorded_keys_is_taken_back(survey->recorded, host->node_id, line);
+    }
     for (size_t i = 0; i < host->proof_count; i++)
         for (size_t j = 0; j < host->earlier_count; j++)
             take_earlier_key(host, &host->earlier_records[j], &host->proofs[i]);

@@ -11,7 +11,8 @@ struct proof {
     int64_t arrived_ms;
     int64_t until_ms; /* when it was revoked, or its CA retired; INT64_MAX: never */
     bool is_revoked;
-    bool is_refused; /* the CA has recorded other keys */
+    bool is_refused;    /* the CA has recorded other keys */
+    bool is_taken_back; /* it is refused, as that of a move's new server */
 };
 
 struct earlier_record {
@@ -67,6 +68,7 @@ CX_MUST_CHECK bool survey_read_records(struct survey *survey, cx_repo *repo, con
 bool survey_is_newer_proof(const struct proof *proof, const struct proof *other);
 /* Until when the key's backups may have arrived; 0: the host has no such key. */
 int64_t survey_key_valid_until(const struct host *host, const cx_minisign_public *key);
+bool survey_is_taken_back(const struct host *host, const cx_minisign_public *key);
 /* Whoever can delete in the storage can remove the records of keys there. The kit and a living CA still have them. */
 void survey_read_recorded_elsewhere(struct survey *survey);
 /* Once all records are read: decides which of the host's keys count, and until when. */

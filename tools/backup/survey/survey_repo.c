@@ -41,7 +41,7 @@ static bool read_other_lists(struct survey *survey, const cx_repo *repo, cx_err 
 }
 
 bool backup_survey_key(cx_repo *repo, const char *ca_file, const cx_minisign_public *key,
-                       cx_err *err)
+                       bool *is_taken_back, cx_err *err)
 {
     CX_AUTO(survey_free) struct survey survey = survey_begin(&without_kit);
     char time[CX_TIME_TEXT_SIZE];
@@ -52,6 +52,9 @@ bool backup_survey_key(cx_repo *repo, const char *ca_file, const cx_minisign_pub
 
     const int64_t until_ms = survey_key_valid_until(survey.hosts, key);
 
+    *is_taken_back = survey_is_taken_back(survey.hosts, key);
+    if (*is_taken_back)
+        return cx_fail(err, CX_REVOKED, "the move to this host was taken back");
     if (until_ms == 0)
         return cx_fail(
             err, CX_UNAUTHENTICATED,

@@ -90,6 +90,8 @@ static bool take_turn(const struct session *session, struct outcome *outcome, cx
     }
     if (takes_all)
         store_records(session);
+    if (!backup_check_not_moving(session->run, err)) /* the records may have shown a way back */
+        return false;
     if (!session->option->only_upkeep && !backup_run_sessions(*session, outcome, err))
         return false;
     for (size_t i = 0;

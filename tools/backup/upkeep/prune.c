@@ -18,7 +18,7 @@ struct prune_options {
     const char *trusted_key, *ca_cert;
     cx_list discard;
     int64_t wait_ms;
-    bool all_names, all_nodes, allow_missing, accept_loss, discard_doubtful;
+    bool all_names, all_nodes, allow_missing, accept_loss, discard_doubtful, discard_taken_back;
 };
 
 static const cx_option options[] = {
@@ -48,6 +48,8 @@ static const cx_option options[] = {
     {"discard-doubtful", CX_FLAG(struct prune_options, discard_doubtful), NULL, NULL,
      "as --discard for each backup in `doubtful`, of all names; those that only lack data stay "
      "while their name has no good one"},
+    {"discard-taken-back", CX_FLAG(struct prune_options, discard_taken_back), NULL, NULL,
+     "as --discard for each backup of the new server of a move that was taken back"},
     {"trusted-key", CX_TEXT(struct prune_options, trusted_key), "FILE", NULL,
      "minisign public key: backups that it has not signed are never removed"},
     {"ca-cert", CX_TEXT(struct prune_options, ca_cert), "FILE", NULL,
@@ -216,7 +218,8 @@ static bool choose_retention(const struct prune_options *option, const cx_config
                         &keep->keep_full_ms, err) &&
                read_age("--keep-incremental", option->keep_incremental,
                         by_number ? 0 : incremental_ms, &keep->keep_incremental_ms, err);
-    if (option->discard.count > 0 || option->discard_doubtful || option->accept_loss) {
+    if (option->discard.count > 0 || option->discard_doubtful || option->discard_taken_back ||
+        option->accept_loss) {
         keep->keep_full_ms = keep->keep_incremental_ms = INT64_MAX;
         return true;
     }
@@ -248,11 +251,13 @@ static bool prune_node(const cx_run *run, const struct prune_options *option,
     cx_prune_spec spec = {
         .key = &key,
         .retention = *retention,
-        .all_names = option->all_names ||
-                     (place->name == NULL &&
-                      (option->all_nodes || option->accept_loss || option->discard_doubtful)),
+        .all_names =
+            option->all_names ||
+            (place->name == NULL && (option->all_nodes || option->accept_loss ||
+                                     option->discard_doubtful || option->discard_taken_back)),
         .accepts_loss = option->accept_loss,
         .discards_doubtful = option->discard_doubtful,
+        .discards_taken_back = option->discard_taken_back,
         .allow_missing = option->allow_missing,
         .grace_ms = option->grace_ms,
         .discard = &option->discard,
