@@ -146,6 +146,8 @@ static bool is_config_or_note(const char *name, const char *config)
                                         ".unfinished",
                                         ".handing-over*",
                                         ".handed-over*",
+                                        ".taking-back*",
+                                        ".taken-back",
                                         NULL};
     size_t size = strlen(config);
 

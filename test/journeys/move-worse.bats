@@ -5,6 +5,7 @@
 
 load move
 export PARTS=../orders
+take_back="sudo caxton move --take-back --kit recovery-kit.age --passphrase-file passphrase"
 
 setup_file() {
     begin_servers
@@ -94,7 +95,7 @@ hand_over() {
     hand_over
     finish="sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")"
     for step in pin_backups write_config keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts \
-        restore_login set_up_firewall fetch_images fetch_service_files await_node load_databases claim_name restore_all_services \
+        restore_login set_up_firewall fetch_images fetch_service_files await_node load_databases watch_way_back claim_name restore_all_services \
         start_host_units restore_ca revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca restore_files \
         restore_data serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings notify_hosts \
         renew_majority take_settings replace_storage_key compare_with_lost_host release_work make_backup_keys set_up_timers \
@@ -109,4 +110,65 @@ hand_over() {
     assert_stopped node-1
     run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
     assert_equal "$(jq -r '.path | select(startswith("/cron/"))' "$HOOKED/received" | sort -u | cut -d / -f 3 | uniq -d)" ""
+}
+
+@test "move: --take-back refuses while the new server answers, and until a person has said that it is off" {
+    as_admin 'sudo caxton backup now' </dev/null >&2
+    on node-1 install -m 600 -o ops /var/tmp/passphrase /home/ops/passphrase
+    run -73 as_ops 'sudo caxton move --undo --force --yes' </dev/null
+    assert_output --partial "move --take-back"
+    run -75 as_ops "$take_back --force --yes" </dev/null
+    power_off node-2
+    run -64 as_ops "$take_back" </dev/null
+    assert_stopped node-1
+}
+
+@test "move: --take-back goes on after each kill, and the old server has all orders from before the hand-over" {
+    local step
+    for step in note_way_back take_in_revocations revoke_new_node certify_again store_way_back serve_again renew_owner outrank_settings \
+        resume_backups; do
+        kill_at "$step" node-1 "env -C /home/ops SUDO_USER=ops ${take_back#sudo } --yes"
+    done
+
+    run -0 --separate-stderr as_ops "$(block doc/moving.md "Go back" 2) --passphrase-file passphrase --yes" </dev/null
+
+    validate_result "${lines[-1]}"
+    await_order 10.0.0.1
+    grep -F 10.0.0.1 "$book" >"$book.old"
+    book=$book.old assert_all_orders node-1
+    as_ops 'caxton config start-epoch' </dev/null >&2 # it takes an owner
+}
+
+@test "move: the new server stops for good when it boots after the way back, pages once, and gives its data away" {
+    : >"$HOOKED/received"
+    power_on node-2
+    wait_until 120 on node-2 test ! -e /etc/systemd/system/cx-way-back.service
+    assert_stopped node-2
+    reboot_machine node-2
+    assert_stopped node-2
+    run -73 as_admin 'sudo caxton move --undo --force --yes' </dev/null
+    assert_equal "$(jq -r 'select(.path == "/page").body.title' "$HOOKED/received" | grep -c 'taken back')" 1
+
+    as_admin "$(block doc/reference/moves.md "The way back")" </dev/null
+
+    grep -F 10.0.0.2 "$book" >"$book.new"
+    book=$book.new assert_all_orders node-2
+}
+
+@test "move: after the way back, a recovery brings the old server's data, and the new one's backups stay" {
+    local count='sudo caxton backup prune --all-names --dry-run --keep-last 1 | jq "[.kept[] | select(.reason == \"taken_back\")] | length"'
+    await_order 10.0.0.1
+    grep -F 10.0.0.1 "$book" >"$book.old"
+    as_ops 'sudo caxton backup now && sudo caxton backup drill && sudo caxton backup status' </dev/null >&2
+    as_admin 'sudo cx-backup create --no-services --repo "$(sudo cx-config policy backup | jq -r .backup.destinations[0].dest)"' </dev/null >&2
+    as_ops 'sudo caxton backup status' </dev/null >&2
+    (($(as_ops "$count" </dev/null) > 0))
+    power_off node-1
+    take_new_host
+
+    as_admin "$recover_command --yes" </dev/null >&2
+
+    book=$book.old assert_all_orders node-2
+    as_admin 'sudo caxton backup prune --discard-taken-back --wait 5m' </dev/null | jq -e '.removed != [] and all(.removed[]; .reason == "discarded")'
+    assert_equal "$(as_admin "$count" </dev/null)" 0
 }

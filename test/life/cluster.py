@@ -14,6 +14,7 @@ KIT = "--kit recovery-kit.age --passphrase-file passphrase"
 DOWNLOADS = f"http://{machines.OUTSIDE}:8000"
 NO_BACKUP = {"node", "data of shop"}  # what a recovery calls missing if the storage has no backup of it
 UNDO = "sudo caxton move --undo --yes"
+TAKE_BACK = f"sudo caxton move --take-back {KIT} --yes"
 UNIT = "[Service]\nUser=www-data\nNice=-10\nExecStart=/srv/shop/current/serve\nRestart=always\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -43,7 +44,8 @@ class Move:
     """One that has not ended. A second try goes on from here."""
     machine: machines.Machine  # the new one
     end_pause: object = None  # from the hand-over on: ends that trouble
-    last_command: str | None = None  # after the hand-over: the finish that it has printed, or UNDO
+    last_command: str | None = None  # after the hand-over: the finish that it has printed, UNDO or TAKE_BACK
+    is_taken_back: bool = False  # after its finish
 
 
 @dataclasses.dataclass
@@ -61,7 +63,7 @@ class Host:
         move, self.move = self.move, None
         if move and move.end_pause:
             move.end_pause()
-        if move and move.machine is not self.machine:
+        if move and move.machine is not self.machine and move.last_command != TAKE_BACK:
             move.machine.power_off()
 
     def read_shop(self):
@@ -332,17 +334,30 @@ class Cluster:
                 move.end_pause = None
             raise
 
-    def move(self, host, is_undone):
+    def take_move_back(self, host):
+        """The balancer never leads to the new server, so the old one must have every row."""
+        move = host.move
+        if move.last_command != TAKE_BACK:
+            self.run_with_kit(move.last_command, Host(host.name, move.machine))
+            with self.history.trouble("off", "take_back", host.name):
+                move.machine.power_off()
+            move.last_command = TAKE_BACK
+        self.run_with_kit(TAKE_BACK, host)
+
+    def move(self, host, end):
         """To a bare machine. A second try repeats the command that has not ended well, whatever its own choice is."""
         move = host.move = host.move or Move(self.new_bare_machine())
         if not move.last_command:
             finish = self.hand_over(host)
-            move.last_command = UNDO if is_undone else finish
-            if not is_undone:
+            move.last_command = UNDO if end == "undone" else finish
+            move.is_taken_back = end == "taken_back"
+            if end == "finished":
                 self.left_behind.append(Host(host.name, host.machine))
                 host.machine = move.machine
         if move.last_command == UNDO:
             self.run(UNDO, host)
+        elif move.is_taken_back:
+            self.take_move_back(host)
         else:
             self.run_with_kit(move.last_command, host)
         self.history.write("moves", read_at=time.time(), host=host.name, **host.read_shop())

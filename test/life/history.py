@@ -9,7 +9,7 @@ Written by the steps. A span is two records with one `span`; the second adds how
   backups    {began, host}                      cx has acknowledged a backup of the node and of the shop
   losses     {host, recoverable}                its disk is gone; whether cx had just called it recoverable
   recoveries {began, host, outcome, rows, files, lacks}   what the new host has, and what had no backup
-  moves      {read_at, host, rows, files}       what the host has after a move that is finished or undone
+  moves      {read_at, host, rows, files}       what the host has after a move that is finished, undone or taken back
 
 Written by the workload, never by cx. accepted and done are the ledgers of test/chaos.
   requests   {began, result, host, row}         result: ok, failed, or unknown if no answer came

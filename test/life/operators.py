@@ -297,12 +297,15 @@ def take_over(cluster, host):
         cluster.type("sudo cx-ca issue --operator ops --role owner --output ~/.config/caxton").check()
 
 
-@operator(costs=150, owns="host", must_finish=True, end=["finished", "undone"])
+@operator(costs=150, owns="host", must_finish=True, end=["finished", "undone", "taken_back"])
 def move(cluster, host, end):
     """The host hands over to a bare machine. Nothing excuses a page for that, or the loss of a row or a message."""
-    if cluster.is_half_upgraded or "--hand-over" not in host.machine.as_user("caxton move --help || true").check().out:
+    help_text = host.machine.as_user("caxton move --help || true").check().out
+    if cluster.is_half_upgraded or "--hand-over" not in help_text:
         raise Skipped("the running release has no move")
-    cluster.move(host, is_undone=end == "undone")
+    if end == "taken_back" and not host.move and (len(cluster.hosts) > 1 or cluster.joining or "--take-back" not in help_text):
+        raise Skipped("only a lone host takes a finished move back, and only since 0.7.0")
+    cluster.move(host, end)
 
 
 @operator(costs=40, owns="the kit")

@@ -34,7 +34,7 @@ static const char *const of_machine[] = {
 #undef PATHS
 
 /* The files of cx's own units are dropped, too. */
-#define OWN_UNITS(names) "etc/systemd/system/?(*.wants/)@(" names ").@(service|timer|socket)",
+#define OWN_UNITS(names) "etc/systemd/system/?(*.wants/)@(" names ").@(service|timer|socket|path)",
 #define PATHS(...)
 static const char *const own_units[] = {
 #include "../../libexec/lib/recover/machine.def"

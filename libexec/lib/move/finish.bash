@@ -175,7 +175,7 @@ check_code() {
 }
 
 warn_of_claim() {
-    is_dry_run || ! awaits_claim || say "from here on the move can't be taken back. If this is interrupted, run it again: $recover_line"
+    is_dry_run || ! awaits_claim || say "from here on --undo refuses. If this is interrupted, run it again: $recover_line"
 }
 
 # claim_name: an --undo makes its backup and then looks for the claim; this claims and then looks for a backup. So one sees the other.

@@ -33,7 +33,7 @@ else "", (
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
         (.next[] | "Next, on the new server:", "    \(.)")
-    elif .stage == "undone" then
+    elif .stage | IN("undone", "taken_back") then
         if .changed then "\(.node_id) serves again." else "\(.node_id) has not handed over: nothing has changed." end,
         (.notes[] | plain), missing("This has not started again:")
     elif .stage == "unfinished" then

@@ -28,6 +28,7 @@ check_code           node       folded  -     -        check code
 load_databases       finish     own     -     -        load the dumps
 
 [claim]
+watch_way_back       finish     folded  -     -        watch for a way back
 claim_name           finish     folded  -     -        show the storage that this host takes over
     notes claim                 # the revocation is stored
 spare_old_address    finish     folded  -     -        keep fail2ban from banning the old server
@@ -50,6 +51,22 @@ seal_hand_over       hand-over  folded  -     -        make the code
 [undo]
 void_code            undo       own     -     -        make the code void
 start_again          undo       own     -     -        start everything again
+
+[take_back]
+note_way_back        take-back  folded  -     -        note the way back
+take_in_revocations  take-back  folded  -     -        take in the new server's revocations
+    notes revocations of the new server
+revoke_new_node      take-back  own     -     -        revoke the new server's certificates
+    calls revoke_lost_node
+certify_again        take-back  folded  -     -        give this host a certificate
+    calls certify_node
+store_way_back       take-back  own     -     -        show the storage that this host serves again
+    notes way back
+serve_again          take-back  own     -     -        start everything again
+renew_owner          take-back  folded  -     -        give you a certificate
+    calls make_owner
+outrank_settings     take-back  folded  -     -        let this host's settings count
+resume_backups       take-back  own     -     -        take up the backups
 TABLE
 
 use_moving_titles() {

@@ -81,7 +81,7 @@ watch_for_successor() {
 
 # ---- steps
 
-claimed_hint="if it has not ended there, run sudo caxton move --finish again. The way back is a move in the other direction. If it is lost, use sudo caxton recover on an empty host"
+claimed_hint="if it has not ended there, run sudo caxton move --finish again. To serve from here again without that data, switch it off, and run sudo caxton move --take-back --kit FILE. If it is lost, sudo caxton recover on an empty host brings its data back"
 
 # void_code: a newer backup does that. finish.bash says why the second look is needed.
 void_code() {
@@ -131,6 +131,7 @@ undo_hand_over() {
     run_in_unit
     lock_host 60
     find_note
+    if [[ -n $note ]] && is_taking_back; then give_up exists "a --take-back was interrupted" "finish it: sudo caxton move --take-back --kit FILE"; fi
     if has_code; then
         look_for_successor
         [[ $successor != yes ]] || give_up exists "the new server has taken over, and may have data that this one lacks" "$claimed_hint"

@@ -37,6 +37,7 @@ is_recovered() {
 # check_this_host: refuses a host that belongs to another cluster or node. A recovery that has begun keeps its node.
 check_this_host() {
     local file name=""
+    [[ ! -e $CX_CONFIG.taken-back ]] || give_up exists "the move to this host was taken back" "run this on an empty host"
     [[ -f $kit_dir/ca/ca.key ]] || give_up invalid "this kit has no CA: it only opens the backups of $(kit_value node_id)" \
         "use the kit of the CA's host, and add this kit's keys with --identity and --trusted-key (sudo caxton backup kit open unpacks them)"
     for file in "$(own_value cert_dir)/ca.crt" "$(own_value ca_dir)/ca.crt" "$(own_value data_dir)-settings/trust/ca.crt"; do
