@@ -33,8 +33,8 @@ look_at_storage() {
         "move the host again, to this machine with a fresh Debian"
 }
 
-# list_new_addresses: prints those of the new server, unless it has got this one's.
-list_new_addresses() {
+# list_successor_addresses: prints those of the new server, unless it has got this one's.
+list_successor_addresses() {
     local address
     for address in $(jq -r '.advertise_addr | strings | sub(":[0-9]+$"; "") | ltrimstr("[") | rtrimstr("]")' "$scratch/host.json"); do
         [[ " $(hostname -I) $(own_value advertise_addr | sed -E 's/:[0-9]+$//; s/[][]//g') " == *" $address "* || $address == @(127.*|::1) ]] || echo "$address"
@@ -65,7 +65,7 @@ has_own_ssh_key() {
 
 refuse_living_successor() {
     local address addresses reason message="the new server still answers" hint="switch it off, and run this again"
-    mapfile -t addresses < <(list_new_addresses)
+    mapfile -t addresses < <(list_successor_addresses)
     reason=$(list_answers "${addresses[@]}" </dev/null | sort | name_some)
     [[ -n $reason ]] || return 0
     for address in "${addresses[@]}"; do
