@@ -25,6 +25,11 @@ int64_t restore_change_time_ns(const struct stat *info)
     return info->st_ctim.tv_sec * INT64_C(1000000000) + info->st_ctim.tv_nsec;
 }
 
+int64_t restore_time_ns(struct statx_timestamp time)
+{
+    return time.tv_sec * INT64_C(1000000000) + time.tv_nsec;
+}
+
 static struct item *find_item(const restore_placed *placed, const char *path)
 {
     return placed->by_path != NULL ? cx_map_get(placed->by_path, path) : NULL;

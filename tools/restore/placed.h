@@ -37,6 +37,7 @@ typedef struct restore_placed {
 } restore_placed;
 
 int64_t restore_change_time_ns(const struct stat *info);
+int64_t restore_time_ns(struct statx_timestamp time);
 
 /* Fills an empty `placed`. A file that does not exist is an empty list. */
 CX_MUST_CHECK bool restore_placed_read(const char *file, restore_placed *placed, cx_err *err);

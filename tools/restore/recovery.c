@@ -432,6 +432,24 @@ static void add_to_placed(struct judge *judge, const cx_content_entry *entry,
                            is_tried, is_own);
 }
 
+/* Tells whether neither host has touched a placed file. Its record then stays as it is, which saves a second look at most files. */
+static bool is_at_rest(const struct judge *judge, const cx_content_entry *entry,
+                       const restore_facts *facts, const struct statx *info)
+{
+    if (!facts->is_placed || facts->here != RESTORE_KIND_FILE || info->stx_nlink != 1 ||
+        entry->kind != CX_TAR_FILE || entry->listed == NULL)
+        return false;
+
+    const restore_record *record = restore_placed_find(judge->placed, entry->path);
+    const restore_version version = restore_version_of(entry);
+
+    return record->inode == info->stx_ino &&
+           record->changed_ns == restore_time_ns(info->stx_ctime) &&
+           record->saved.content == version.content && record->saved.rights == version.rights &&
+           info->stx_mtime.tv_sec == entry->listed->mtime_seconds &&
+           info->stx_mtime.tv_nsec == entry->listed->mtime_ns;
+}
+
 /* Sets *is_taken. */
 static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool *is_taken,
                         cx_err *err)
@@ -452,8 +470,9 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
     if (is_below_any(json_object_get(judge->plan, "paths"), entry->path) &&
         !restore_repairs_judge_entry(&judge->repairs, entry, &facts, &info, &fate, err))
         return false;
+    if (!is_at_rest(judge, entry, &facts, &info))
+        add_to_placed(judge, entry, &facts, fate);
     count_entry(judge, entry, fate);
-    add_to_placed(judge, entry, &facts, fate);
     if (cx_map_get(judge->folders, above) != NULL)
         cx_map_put(judge->known, entry->path, judge);
     if (facts.is_locked && facts.here == RESTORE_KIND_FOLDER &&

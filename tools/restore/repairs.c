@@ -142,16 +142,11 @@ static bool comes_from(const restore_repairs *repairs, uint64_t content, uint64_
     return content == wanted && wanted != 0;
 }
 
-static int64_t to_ns(struct statx_timestamp time)
-{
-    return time.tv_sec * INT64_C(1000000000) + time.tv_nsec;
-}
-
 static bool is_untouched(const struct subject *subject)
 {
     return subject->record != NULL && subject->facts->here != RESTORE_KIND_NONE &&
            subject->record->inode == subject->info->stx_ino &&
-           subject->record->changed_ns == to_ns(subject->info->stx_ctime);
+           subject->record->changed_ns == restore_time_ns(subject->info->stx_ctime);
 }
 
 static bool has_news(const restore_record *record, restore_version version)
@@ -176,7 +171,7 @@ static bool is_recent(const restore_repairs *repairs, const restore_facts *facts
     const bool is_born = S_ISDIR(info->stx_mode) && (info->stx_mask & STATX_BTIME) != 0;
 
     return json_is_number(since) && !facts->is_installed &&
-           (double)to_ns(is_born ? info->stx_btime : info->stx_ctime) / 1e9 >
+           (double)restore_time_ns(is_born ? info->stx_btime : info->stx_ctime) / 1e9 >
                json_number_value(since);
 }
 
@@ -184,7 +179,7 @@ static bool is_recent(const restore_repairs *repairs, const restore_facts *facts
 static uint64_t read_content(const struct subject *subject)
 {
     restore_record *record = subject->record;
-    const int64_t changed_ns = to_ns(subject->info->stx_ctime);
+    const int64_t changed_ns = restore_time_ns(subject->info->stx_ctime);
 
     if (record->read_changed_ns != changed_ns || record->read_content == 0) {
         record->read_content = restore_read_content(subject->live, subject->info->stx_mode);
@@ -279,7 +274,7 @@ static enum verdict judge_removed_file(restore_repairs *repairs, const struct su
 static void let_replace(restore_repairs *repairs, const struct subject *subject)
 {
     restore_placed_let_replace(repairs->spec.placed, subject->info->stx_ino,
-                               to_ns(subject->info->stx_ctime));
+                               restore_time_ns(subject->info->stx_ctime));
 }
 
 /* Both hosts may have added the same path. */

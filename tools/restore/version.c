@@ -35,6 +35,7 @@ restore_version restore_version_of(const cx_content_entry *entry)
                       : entry->kind == CX_TAR_FOLDER ? RESTORE_CONTENT_OF_FOLDER
                                                      : RESTORE_CONTENT_OF_SPECIAL;
     version.rights = restore_digest_rights(listed->mode, (uid_t)listed->uid, (gid_t)listed->gid);
+    version.rights = add_text(add_text(version.rights, listed->user ?: ""), listed->group ?: "");
     return version;
 }
 
