@@ -9,55 +9,6 @@
 #include "restore.h"
 #include "service/service.h"
 
-static const char *const data_components[] = {"agent_registry", "agent_state", "message_queues",
-                                              NULL};
-
-bool restore_is_data(const char *name)
-{
-    for (size_t i = 0; data_components[i] != NULL; i++)
-        if (strcmp(data_components[i], name) == 0)
-            return true;
-    return false;
-}
-
-bool restore_is_bulk(const char *component)
-{
-    return strcmp(component, cx_manifest_files) == 0 || strcmp(component, "agent_state") == 0;
-}
-
-bool restore_is_named(const char *glob, const char *path)
-{
-    return cx_scope_names(glob, path) || cx_snapshot_is_companion(path, glob);
-}
-
-bool restore_is_spared(const restore_job *job, const char *path)
-{
-    return job->spared != NULL && cx_map_count(job->spared) > 0 &&
-           cx_map_get(job->spared, path) != NULL;
-}
-
-bool restore_wants(const restore_job *job, const char *path)
-{
-    return restore_is_named(job->glob, path) && !restore_is_spared(job, path) &&
-           cx_source_find_above(&job->untouched, path) == NULL &&
-           restore_recovery_takes(&job->recovery, path);
-}
-
-bool restore_is_partial(const restore_job *job)
-{
-    return job->glob != NULL || job->recovery.is_active;
-}
-
-bool restore_is_of_node(const restore_job *job)
-{
-    return job->target == NULL && job->service == NULL;
-}
-
-bool restore_is_in_place(const restore_job *job)
-{
-    return job->target != NULL && strcmp(job->target, "/") == 0;
-}
-
 static bool choose_components(restore_job *job, const cx_list *names, cx_err *err)
 {
     const cx_manifest *manifest = job->backup->manifest;
@@ -88,26 +39,12 @@ static bool choose_components(restore_job *job, const cx_list *names, cx_err *er
     return true;
 }
 
-static char *without_last_slashes(const char *path)
-{
-    size_t size = strlen(path);
-
-    while (size > 1 && path[size - 1] == '/')
-        size--;
-    return cx_strndup(path, size);
-}
-
 static void add_place(restore_job *job, const char *path, const char *prefix, bool is_file)
 {
-    restore_place *place = &job->places[job->place_count++];
+    restore_place *place = restore_add_place(job, path);
 
-    *place = (restore_place){.path = without_last_slashes(path),
-                             .prefix = prefix,
-                             .is_file = is_file,
-                             .parent_fd = -1,
-                             .stage_fd = -1,
-                             .earlier_fd = -1};
-    place->named = cx_strdup(place->path);
+    place->prefix = prefix;
+    place->is_file = is_file;
 }
 
 /* Refuses a place that holds what the next restore needs, such as backups or keys: what a
@@ -134,18 +71,6 @@ static bool check_places(const restore_job *job, cx_err *err)
     return true;
 }
 
-const cx_content_entry *restore_find_entry(const restore_job *job, const char *component,
-                                           const char *path)
-{
-    const cx_content_index *index = &job->backup->index;
-
-    for (size_t i = 0; i < index->count; i++)
-        if (strcmp(index->entries[i].path, path) == 0 &&
-            strcmp(index->entries[i].component, component) == 0)
-            return &index->entries[i];
-    return NULL;
-}
-
 /* The configuration file is the first entry of its component, whatever its name was. */
 static const char *find_config(const restore_job *job)
 {
@@ -164,7 +89,7 @@ static void list_service_paths(const json_t *service, cx_list *sorted)
     size_t i;
 
     json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), i, path)
-        cx_list_take(sorted, without_last_slashes(json_string_value(path)));
+        cx_list_take(sorted, restore_without_last_slashes(json_string_value(path)));
     cx_list_sort(sorted);
 }
 
@@ -177,7 +102,7 @@ static bool is_folder(const char *path)
 
 bool restore_is_below_path(const char *path, const char *described)
 {
-    CX_AUTO(cx_free) char *folder = without_last_slashes(described);
+    CX_AUTO(cx_free) char *folder = restore_without_last_slashes(described);
 
     return cx_source_is_below(path, folder);
 }
@@ -243,25 +168,6 @@ static void find_project(restore_job *job)
         job->has_containers |= cx_starts_with(json_string_value(unit), "compose-project@");
     if (job->has_containers && first != NULL)
         job->project = restore_find_entry(job, cx_manifest_files, first);
-}
-
-void restore_choose_owner(const restore_job *job, cx_tar_entry *entry)
-{
-    const cx_tar_entry *project = job->project != NULL ? job->project->listed : NULL;
-    const bool is_of_owner = project != NULL && project->uid == entry->uid &&
-                             !cx_ends_with(project->path, "/_data") &&
-                             cx_source_is_below(entry->path, project->path);
-    bool keeps_number = restore_keeps_numbers(&job->recovery, entry->path);
-
-    /* Where a container writes to the whole project, the number would give the Compose file to another user. */
-    if (is_of_owner)
-        keeps_number = keeps_number && !restore_keeps_numbers(&job->recovery, project->path);
-    else
-        keeps_number = keeps_number || job->has_containers;
-    if (job->recovery.is_active)
-        restore_drop_foreign_bits(entry, keeps_number);
-    if (keeps_number)
-        entry->user = entry->group = NULL;
 }
 
 static void spare_read_only_path(restore_job *job, const char *path)
@@ -347,7 +253,7 @@ static bool has_name(const char *path)
 /* A new target appears in one step. One that exists is merged into. */
 static bool lay_out_target(restore_job *job, cx_err *err)
 {
-    CX_AUTO(cx_free) char *target = without_last_slashes(job->target);
+    CX_AUTO(cx_free) char *target = restore_without_last_slashes(job->target);
     bool has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
 
     if (!has_name(target) && !(has_files && cx_exists(target))) {
@@ -423,10 +329,4 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
             "--target DIR restores into a directory; --path PATH puts one path back in its place");
     }
     return check_places(job, err);
-}
-
-restore_place *restore_add_place(restore_job *job, const char *path)
-{
-    add_place(job, path, "", false);
-    return &job->places[job->place_count - 1];
 }

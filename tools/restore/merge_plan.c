@@ -11,8 +11,6 @@
 #include "config/settings.h"
 #include "restore.h"
 
-const char restore_merge_name[] = ".cx-restore";
-
 struct way { /* how far a path was followed on disk */
     size_t size, mount_size, anchor_size;
     uint64_t mount;
@@ -168,20 +166,6 @@ static bool add_places(const struct plan *plan, const char *prefix, cx_err *err)
         place->prefix = job->texts.items[job->texts.count - 1];
     }
     return true;
-}
-
-bool restore_is_settings(const restore_job *job, const char *folder, const char *below)
-{
-    CX_AUTO(cx_free) char *path = NULL;
-    CX_AUTO(cx_free) char *home = NULL;
-
-    /* Spares the other entries the system calls. */
-    if (strstr(folder, "-settings") == NULL && strstr(below, "-settings") == NULL)
-        return false;
-    path = cx_path_join(folder, below);
-    home = cx_settings_path(job->config, "");
-    return strcmp(path, home) == 0 || cx_settings_has_path(job->config, path) ||
-           (cx_exists(home) && cx_path_is_within(path, home));
 }
 
 bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix, cx_err *err)

@@ -35,11 +35,6 @@ static bool has_databases(const json_t *service)
     return false;
 }
 
-bool restore_is_copy(const restore_one_database *database)
-{
-    return database->copy_name != NULL;
-}
-
 bool restore_check_database_name(const char *option, const char *name, size_t more_bytes,
                                  cx_err *err)
 {

@@ -91,6 +91,7 @@ bool restore_is_data(const char *component);
 bool restore_is_bulk(const char *component); /* it can be of any size, and is no database */
 char *restore_parent(const char *path);      /* its folder; caller owns */
 const char *restore_name(const char *path);  /* its name there */
+char *restore_without_last_slashes(const char *path); /* caller owns */
 char *restore_database_of(const char *path); /* without the ending of a journal; caller owns */
 /* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
  * that is NULL asks for all. */
@@ -182,6 +183,14 @@ CX_MUST_CHECK bool restore_find_earlier(restore_job *job, cx_err *err);
 CX_MUST_CHECK bool restore_make_stages(restore_job *job, cx_err *err);
 /* Restores into the stages and checks what came. */
 CX_MUST_CHECK bool restore_fill_stages(restore_job *job, cx_err *err);
+/* Notes in the stage which backup it is of, and that it is a stage. */
+CX_MUST_CHECK bool restore_write_mark(const restore_job *job, const restore_place *place,
+                                      cx_err *err);
+/* The entry's path below the place; "" for the place itself; NULL when it is none of this place. */
+const char *restore_path_below(const restore_place *place, const char *path);
+/* Of places that are within each other, the innermost. *at is its number. */
+restore_place *restore_find_place(restore_job *job, const char *component, const char *path,
+                                  const char **below, size_t *at);
 bool restore_has_place(restore_job *job, const cx_content_entry *entry);
 /* The place of an entry that is asked for, and its path below that; else NULL. */
 restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry,
@@ -229,7 +238,7 @@ CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_e
 CX_MUST_CHECK bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count,
                                        cx_err *err);
 
-/* ---- left_out.c, left_out_host.c, untouched.c: what does not come back, as a list of {"kind","name","reason"} */
+/* ---- left_out*.c, untouched.c: what does not come back, as a list of {"kind","name","reason"} */
 
 extern const char restore_on_purpose[]; /* the reason for what no backup is meant to have */
 

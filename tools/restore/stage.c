@@ -43,40 +43,6 @@ static void free_restoring(struct restoring *restoring)
     cx_map_close(&restoring->ways);
 }
 
-/* The entry's path below the place; "" for the place itself; NULL when it is none of this place. */
-static const char *path_below(const restore_place *place, const char *path)
-{
-    if (place->is_config) /* whatever the configuration was called */
-        return strcmp(path, place->prefix) == 0 ? restore_name(place->path) : NULL;
-    if (place->is_file)
-        return strcmp(path, place->prefix) == 0 || cx_snapshot_is_companion(path, place->prefix)
-                   ? restore_name(path)
-                   : NULL;
-    return cx_source_path_below(path, place->prefix);
-}
-
-/* Of places that are within each other, the innermost. */
-static restore_place *find_place(restore_job *job, const char *component, const char *path,
-                                 const char **below, size_t *at)
-{
-    restore_place *found = NULL;
-
-    for (size_t i = 0; i < job->place_count; i++) {
-        restore_place *place = &job->places[i];
-        const char *rest = path_below(place, path);
-
-        if (rest == NULL || (job->target == NULL && place->is_data != restore_is_data(component)) ||
-            (found != NULL && strlen(found->prefix) >= strlen(place->prefix)) ||
-            restore_is_settings(job, place->merged_into != NULL ? place->merged_into : place->path,
-                                rest))
-            continue;
-        found = place;
-        *below = rest;
-        *at = i;
-    }
-    return found;
-}
-
 /* The entry of the folder that a place is: it counts where there is no old folder. */
 static void note_access(restore_place *place, const cx_tar_entry *entry)
 {
@@ -106,8 +72,8 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     struct restoring *restoring = arg;
     const char *below = NULL;
     size_t at = 0;
-    restore_place *place = find_place(restoring->job, restoring->component,
-                                      name_here(restoring->job, entry->path), &below, &at);
+    restore_place *place = restore_find_place(restoring->job, restoring->component,
+                                              name_here(restoring->job, entry->path), &below, &at);
     cx_tar_entry moved = *entry;
 
     restoring->current = NULL;
@@ -120,7 +86,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
 
         if (strcmp(file, entry->path) == 0) /* it has the content already */
             return true;
-        moved.target = path_below(place, file);
+        moved.target = restore_path_below(place, file);
         if (moved.target == NULL)
             return cx_fail(err, CX_INVALID, "%s is a hard link that leads out of %s", entry->path,
                            place->path);
@@ -215,18 +181,10 @@ static void note_lost(void *arg, const char *component, const char *path, const 
     size_t at;
 
     if (!restore_wants(restoring->job, path) ||
-        find_place(restoring->job, component, path, &below, &at) == NULL)
+        restore_find_place(restoring->job, component, path, &below, &at) == NULL)
         return;
     restore_add_lost(restoring->job->backup, component, path, reason);
     cx_list_add(&restoring->lost, path);
-}
-
-char *restore_database_of(const char *path)
-{
-    const char *dash = strrchr(path, '-');
-    CX_AUTO(cx_free) char *database = cx_strndup(path, dash != NULL ? (size_t)(dash - path) : 0);
-
-    return cx_snapshot_is_companion(path, database) ? CX_TAKE(database) : cx_strdup(path);
 }
 
 /* A database and its journals fit only each other. If one of them is lost, all of the present ones stay. */
@@ -237,7 +195,7 @@ static bool keep_database(struct restoring *restoring, const char *lost, cx_err 
     const char *below, *ending = "";
     size_t at;
     const restore_place *place =
-        find_place(restoring->job, restoring->component, database, &below, &at);
+        restore_find_place(restoring->job, restoring->component, database, &below, &at);
     cx_err reason;
 
     if (place == NULL)
@@ -393,23 +351,6 @@ void restore_note_faults(restore_job *job, const cx_extract *extract)
 
         cx_fail(why, CX_PERMISSION, "%s; see caxton restore --with-rights", reason);
     }
-}
-
-bool restore_has_place(restore_job *job, const cx_content_entry *entry)
-{
-    const char *below;
-    size_t at;
-
-    return find_place(job, entry->component, entry->path, &below, &at) != NULL;
-}
-
-restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry, const char **below)
-{
-    size_t at;
-
-    if (!cx_list_has(&job->components, entry->component) || !restore_wants(job, entry->path))
-        return NULL;
-    return find_place(job, entry->component, entry->path, below, &at);
 }
 
 /* Directories are made again with any later files, which would change their times. */

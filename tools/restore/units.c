@@ -62,36 +62,6 @@ static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char 
 
 /* ---- what a description says */
 
-json_t *restore_streams_of(const json_t *service)
-{
-    return json_object_get(json_object_get(service, "backup"), "streams");
-}
-
-const json_t *restore_last_command(const json_t *service)
-{
-    return json_object_get(json_object_get(service, "backup"), "after_restore");
-}
-
-const char *restore_stream_user(const json_t *service, const json_t *stream)
-{
-    return json_string_value(json_object_get(stream, "user"))
-               ?: cx_json_text_or_empty(service, "user");
-}
-
-const char *restore_find_loader(const json_t *stream)
-{
-    const json_t *word;
-    size_t at;
-
-    json_array_foreach (json_object_get(stream, "load"), at, word) {
-        const char *name = strrchr(json_string_value(word), '/') ?: "";
-
-        if (strcmp(name, "/load-postgresql") == 0 || strcmp(name, "/load-mariadb") == 0)
-            return json_string_value(word);
-    }
-    return NULL;
-}
-
 static bool is_database_unit(const char *unit)
 {
     static const char *const names[] = {"postgresql", "mariadb", "mysql",       "mysqld",
