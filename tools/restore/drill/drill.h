@@ -2,7 +2,7 @@
  * directory opens only to the group of the drill's user (apart.h), which no daemon has. */
 #pragma once
 
-#include "restore.h"
+#include "restore/restore.h"
 
 /* Whether the caller can run a command as this user. As another user it would fail for no fault of the backup. */
 bool drill_can_run_as(const char *name);

@@ -5,10 +5,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "apart.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "drill.h"
+#include "restore/apart.h"
 #include "service/service_command.h"
 
 enum { OUTPUT_MAX = 16 * 1024 };

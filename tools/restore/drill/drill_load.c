@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "apart.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "drill.h"
+#include "restore/apart.h"
 #include "service/service_command.h"
 
 enum { PROBE_MS = 60000, ERRORS_MAX = 1024 * 1024, STATUS_CANNOT_TRY = 69 };

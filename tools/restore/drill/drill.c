@@ -11,12 +11,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "apart.h"
 #include "api/client.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "restore/apart.h"
 #include "service/service.h"
 
 enum {
