@@ -1,4 +1,16 @@
-/* cx-restore: what its commands share. */
+/* cx-restore: what its commands share. run.c takes these steps in order. Behind each stands what a crash in it leaves.
+ *
+ * 1. Choose the backup (source.c). Nothing has changed.
+ * 2. Lay out the places (layout.c). At most a description and the files that it names, which the host lacked, are installed.
+ * 3. Lock, and compare with what is there (place.c, present.c). A lock file stays, and keeps nobody out.
+ * 4. Stage: fetch and check dumps and files (units.c, stage.c). Live data is untouched. The next run takes over or removes NAME.new-X.
+ * 5. Stop the node or the service (service.c, units.c). What was stopped stays stopped, from here until step 7 has ended.
+ * 6. Swap, one place after the other (swap.c), so some may be old and some new. An exchanged directory is whole; the next run renames
+ *    old data that is still NAME.new-X to NAME.old-X. A merge (merge.c) may be done in part; what it replaced is in its old copy.
+ * 7. Load the dumps, and start (units.c, service.c). The files are new, and the databases may be old or loaded in part.
+ * 8. Run after_restore, discard the old copies if asked, and tell (result.c). The data is restored; old copies may be left.
+ *
+ * No files call each other in a circle; `make layers` checks that. Small questions that several steps ask belong in common.c. */
 #pragma once
 
 #include "base/confined.h"
