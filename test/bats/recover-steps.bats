@@ -39,7 +39,7 @@ inside() {
         run -0 inside "$command" <<<'for name in "${function_of_step[@]}" "${condition_of_step[@]}"; do
             [[ $name == - ]] || has_function "$name" || echo "$name"
         done | sort | xargs'
-        assert_output "$([[ $command == recover ]] || echo unlock_ca)" # a move has no rehearsal
+        assert_output ""
     done
     run -0 inside move <<<'printf "%s\n" "${!steps_of_group[@]}" | sort'
     assert_output "$(grep -rhoP '^[^#]*\brun_steps \K[a-z_ ]+' libexec | xargs -n 1 | sort -u)"

@@ -127,13 +127,13 @@ hand_server_over() {
 
 # validate_result JSON: the last record of a recovery or a move. That of a finished move has the fields of both.
 validate_result() {
-    local result own='{stage, node_id, changed, missing, notes, next, stays_behind, names, addresses, vpn}'
+    local result own='{stage, node_id, changed, missing, notes, next, stays_behind, names, addresses, vpn, accepted}'
     result=$(jq -c 'del(.detail, .phase, .run_id, .status, .step, .time)' <<<"$1")
     case $(jq -r .stage <<<"$result") in
         null) validate_schema recover "$result" ;;
         finished)
             validate_schema move "$(jq -c "$own" <<<"$result")"
-            validate_schema recover "$(jq -c 'del(.stage, .stays_behind, .names, .addresses, .vpn)' <<<"$result")"
+            validate_schema recover "$(jq -c 'del(.stage, .stays_behind, .names, .addresses, .vpn, .accepted)' <<<"$result")"
             ;;
         *) validate_schema move "$result" ;;
     esac

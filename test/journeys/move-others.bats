@@ -22,6 +22,7 @@ setup() {
 move_with_orders() {
     start_orders
     as_admin "$move_command $*" </dev/null >"$BATS_FILE_TMPDIR/preparation" || fail "$(tail -n 2 "$BATS_FILE_TMPDIR/preparation")"
+    output="$(tail -n 1 "$BATS_FILE_TMPDIR/preparation")" assert_json '.trial.status != "not tried"' true
     on node-1 rm -r /srv/orders/drafts/of-may
     move_through_pipe
     await_order 10.0.0.2
@@ -29,17 +30,65 @@ move_with_orders() {
     assert_stopped node-1
 }
 
-@test "move: the shop goes from Debian 12 to 13" {
-    PARTS="shop ../orders"
+# start_relay: a mail server that takes mail from all but the old server, so that a mail waits in the queue there.
+start_relay() {
+    outside nft 'table ip relay { chain in { type filter hook input priority 0; ip saddr 10.0.0.1 tcp dport 2525 reject; }; }'
+    mkdir "$BATS_TEST_TMPDIR/relay"
+    touch "$BATS_TEST_TMPDIR/relay/received"
+    start_outside relay /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" smtp 10.0.0.254 2525 "$BATS_TEST_TMPDIR/relay"
+}
+
+count_relayed() {
+    grep -c 'the waiting mail' "$BATS_TEST_TMPDIR/relay/received" || true
+}
+
+# list_prepared: what the services of a trial would change, and what its copy would leave.
+list_prepared() {
+    on node-2 find /var/spool/postfix/{deferred,active,incoming} /srv/worker /var/lib/postgresql/*/main/global/pg_control -type f -exec md5sum {} + | sort
+    on node-2 find /var/lib/caxton-rehearsal/copy /etc/systemd/system/caxton-rehearsal* /etc/caxton/config.yaml* /dev/shm/cx-* -prune 2>/dev/null || true
+}
+
+is_prepared_as() { # LIST
+    assert_equal "$(list_prepared)" "$1" && assert_stopped node-2
+}
+
+# kill_trial: with kill -9, when the worker runs in the copy.
+kill_trial() {
+    on node-2 systemd-run --quiet --collect --unit typed -p KillMode=process --working-directory /home/admin --setenv SUDO_USER=admin bash -c "exec ${move_command#sudo }"
+    wait_until 600 on node-2 pgrep -fx 'sleep 7d'
+    on node-2 systemctl kill --kill-whom main --signal KILL typed
+}
+
+@test "move: from Debian 12 to 13, a trial names what must be repaired, and sends and leaves nothing" {
+    local prepared move_command="$move_command --new-address"
+    PARTS="shop ../orders ../aging"
+    start_relay
     build_parts bookworm
     run_part node-9 shop visit 10.0.0.1 | sed 's/^700$/755/' >"$BATS_FILE_TMPDIR/visit" # an upgrade gives a program the mode of its package
     set_up_watched_server
     take_new_host trixie
 
-    move_with_orders
+    run -1 --separate-stderr as_admin "$move_command" </dev/null
 
+    validate_result "${lines[-1]}"
+    output=${lines[-1]}
+    assert_json '[.trial.status, .next, (.trial.not_tried | map(.what))]' '["failed",["sudo caxton move"],["unit feed.service"]]'
+    assert_json '[.missing[].what] - ["site http://api.example.org/"] | sort | join(", ")' 'file /etc/php/8.2/fpm/php.ini, file /etc/php/8.2/fpm/pool.d/wiki.conf, site http://forum.example.org/, site http://wiki.example.org/, unit api.service, unit dovecot.service, unit legacy.service'
+    assert_json '[.missing[].reason] | add | [test("php8.2-fpm.sock", "No module named", "dovecot_config_version")] | all' true
+    run_part node-9 ../aging visit 10.0.0.1
+    prepared=$(list_prepared)
+    kill_trial
+    wait_until 60 is_prepared_as "$prepared"
+
+    run_part node-2 ../aging repair >&2
+    move_with_orders "$(jq -r '.missing[] | select(.what == "unit legacy.service").accept | ltrimstr("sudo caxton move")' <<<"$output")"
+
+    assert_json '[.missing, [.accepted[].what]]' '[[],["unit legacy.service"]]'
+    assert_equal "$(run_part node-9 ../aging visit 10.0.0.2)" "$(printf '%s\n' 'forum 64M' 'wiki 64M' api)"
+    wait_until 120 on node-2 bash -c 'postqueue -f; postqueue -p | grep "is empty"'
+    assert_equal "$(count_relayed) $(grep -c '/worker/10.0.0.2"' "$HOOKED/received") $(on node-2 cat /srv/worker/starts | wc -l)" "1 1 2"
     assert_all_orders node-2
-    assert_json '.names == ["blog.example.org", "shop.example.org"]' true
+    assert_json '.names | contains(["blog.example.org", "shop.example.org"])' true
     PARTS=shop assert_same_visit
     wait_until 90 has_tick_of 10.0.0.2
     assert_quiet_move

@@ -29,7 +29,7 @@ hand_over() {
     run ! on node-2 test -e /srv/orders
     mend_storage
     for step in save_preparation keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts restore_login \
-        set_up_firewall fetch_images fetch_service_files try_dumps; do
+        set_up_firewall fetch_images fetch_service_files meet_needs try_services try_dumps; do
         kill_at "$step" node-2 "$move_command"
     done
 

@@ -130,8 +130,8 @@ def add_checks($documents):
 
 # These are the words of other programs, for which there is no field.
 def blames_network:
-    "\(.message) \(.log)" | test("network is unreachable|no route to host|ENETUNREACH|EAI_AGAIN|ENOTFOUND|getaddrinfo|name resolution"
-        + "|name or service not known|(not|n't) (be )?resolve|translate host name|no such host|unknown (mysql )?(server )?host|UnknownHost|lookup \\S+ on "; "i");
+    "\(.message) \(.log)" | test("network is unreachable|no route to host|ENETUNREACH|EAI_AGAIN|\\bENOTFOUND\\b|getaddrinfo|name resolution"
+        + "|name or service not known|(not|n't) (be )?resolve|translate host name|no such host|host not found in|unknown (mysql )?(server )?host|UnknownHost|lookup \\S+ on "; "i");
 
 def judge_site($plan):
     $plan.worked.sites[.url] as $before | .answer as $answer

@@ -151,18 +151,23 @@ has_all_files() {
     for name in $(list_saved_services); do is_part_back "$name" files || return 1; done
 }
 
-# stop_without_data: ends the script before the point of no return, if something keeps the services from starting, or a repair is gone.
+# stop_without_data [--or-units]: ends the script before the point of no return, if something keeps the services from starting, or a repair is gone.
 stop_without_data() {
-    local can_undo=true
+    local can_undo=true lacks_unit=false
     if is_dry_run || ! awaits_claim; then return 0; fi
     if ${option[force]}; then rm -f "$scratch/lacking-images"; fi
-    if has_all_files && [[ -z $(list_untold_conflicts) && ! -e $scratch/dump-is-missing && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then return 0; fi
+    if [[ ${1-} == --or-units ]] && has_all_files && report_units_without_file; then lacks_unit=true; fi
+    if has_all_files && ! $lacks_unit &&
+        [[ -z $(list_untold_conflicts) && ! -e $scratch/dump-is-missing && ! -s $scratch/lacking-images && $(list_awaited) != *"data of "* ]]; then
+        return 0
+    fi
     if [[ $lost != cluster ]] && is_step_done revocation; then can_undo=false; fi
     await_beside
     report_conflicts
     end_run 'done'
     jq -n --arg node "${option[node_id]}" --slurpfile missing "$scratch/missing" --arg line "$recover_line" --argjson can_undo "$can_undo" \
-        '{stage: "unfinished", node_id: $node, $can_undo, missing: ($missing | unique), next: [$line]}' | print_move_result || true
+        '{stage: "unfinished", node_id: $node, $can_undo, missing: ($missing | unique), next: [$line]}' |
+        offer_acceptance "$recover_line" '^unit ' | print_move_result || true
     note_conflicts_told
     exit 1
 }
@@ -219,7 +224,7 @@ take_data() {
     prepare_host
     for name in $services; do await_beside "notes-$name"; done
     fetch_host fetch_and_load
-    stop_without_data
+    stop_without_data --or-units
     if $is_lone; then
         run_steps lone_node
     else
@@ -255,8 +260,10 @@ finish_move() {
     take_data
     run_steps services units node
     finish_host
-    run_steps verdict work silence
-    result=$(make_result | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')
+    run_steps verdict resume
+    if [[ -z $(list_awaited) ]]; then set_accepted_aside; fi
+    run_steps work silence
+    result=$(make_result | add_accepted | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')
     close_progress
     end_run 'done'
     if [[ -e $CX_CONFIG.recovering ]]; then note_refusals_told; fi

@@ -5,7 +5,8 @@ def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?") | gsub("lost host"; "ol
 def size: if . < 1e4 then "\(.) bytes" elif . < 1e7 then "\(. / 1e3 | round) kB" elif . < 1e10 then "\(. / 1e6 | round) MB" else "\(. / 1e9 | round) GB" end;
 
 def behind($title): .stays_behind // [] | select(length > 0) | $title, (.[] | "  \(.what | plain)\(if .bytes then ", \(.bytes | size)" else "" end)");
-def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)");
+def missing($title): .missing | select(length > 0) | $title, (.[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)",
+    (.accept | strings | "    or, to move all the same: \(plain)"));
 def others:
     (select(.old_addresses | length > 0) | "The old server has \(.old_addresses | join(" and ")), and this one has \(.addresses | join(" and "))."),
     describe_other_hosts, describe_records | plain;
@@ -24,10 +25,11 @@ else "", (
     if .dry_run and .stage != "forwarding_ended" then missing("This would not fit:")
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
-        (.notes[] | plain), missing("This does not fit yet:"),
+        (select(.trial.status == "passed") | "Your services have passed a trial in an isolated copy of this server."),
+        (.notes[] | plain), missing("This would not work after the move:"),
         others, (.names | select(length > 0) | "These names must lead here after the move. Lower their TTL in DNS now:", "  \(.[] | plain)"),
         "You can fix settings and programs here: what you change only on this server stays.",
-        "\(if .missing == [] then "Next" else "Fix that, and run this again. Then" end), on the old server:", "    \(.next[0])",
+        if .missing == [] then "Next, on the old server:" else "The old server goes on serving. Fix what would not work, and then run here:" end, "    \(.next[0])",
         forwarding
     elif .stage == "forwarding_ended" then .notes[]
     elif .stage == "handed_over" then

@@ -21,7 +21,8 @@ recall_options() {
         fi
         [[ ${option[$key]} == @(-|/dev/*|/proc/*) ]] || words+=("$key" "${option[$key]}")
     done
-    keys_of_move=$(jq -nc '{move_options: ([$ARGS.positional | range(0; length; 2) as $at | {key: .[$at], value: .[$at + 1]}] | from_entries)}' \
+    keys_of_move=$(jq -nc --argjson accepted "$(list_accepted)" '
+        {$accepted, move_options: ([$ARGS.positional | range(0; length; 2) as $at | {key: .[$at], value: .[$at + 1]}] | from_entries)}' \
         --args "${words[@]}")
     option[same_name]=true
 }
@@ -170,21 +171,38 @@ try_dump() {
     [[ -z $reason ]] || add_missing "dump of $1" "$reason" "give this host what the dump needs; then: $recover_line"
 }
 
-# try_dumps: the drill of a container's dump copies that container, so each gets a stand-in, which is never started.
-try_dumps() {
+# meet_needs: a step before the trial, whose copy can pull no image, and must find all units held.
+meet_needs() {
     local name
     ! is_planned || return 0
-    if type -P dockerd >/dev/null && are_rest_files_back; then make_docker_objects . --argjson for_drill true; fi
+    if type -P dockerd >/dev/null && are_rest_files_back; then make_docker_objects empty; fi
     for name in $(list_saved_services); do
         is_part_back "$name" files || continue
         read_needs "$name"
         make_needed_directories "$name"
         pull_images_of "$name"
         judge_needs "$name"
-        if ! report_lacks "$name" && has_component "$name" streams; then try_dump "$name"; fi
+        report_lacks "$name" || true
+    done
+    allow_starts
+    hold_and_stop_units
+}
+
+# try_dumps: a step, in place of the trial. The drill of a container's dump copies that container, so each gets a stand-in, which is
+# never started.
+try_dumps() {
+    local name
+    ! is_planned || return 0
+    if was_tried; then
+        outcome=skipped
+        return
+    fi
+    if has_all_files; then report_units_without_file || true; fi
+    if type -P dockerd >/dev/null && are_rest_files_back; then make_docker_objects . --argjson for_drill true; fi
+    for name in $(list_saved_services); do
+        if is_part_back "$name" files && ! grep -qF '"optional":false' "$scratch/lacks-$name" && has_component "$name" streams; then try_dump "$name"; fi
     done
     for name in $(list_stand_ins); do remove_stand_in "$name" || fail_step "the container $name can't be removed"; done
-    allow_starts
     hold_and_stop_units
 }
 
@@ -223,12 +241,14 @@ prepare_move() {
     report_unwritten
     report_unread_settings
     report_old_address
+    set_accepted_aside
     end_run 'done'
     note_gate
     add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"
     jq -n --slurpfile state "$recovering" --slurpfile missing "$scratch/missing" --arg rest "$rest" '$state[0]
         | {stage: "prepared", node_id, as_of: first(.backups[] | select(.name == $rest)).created_at, $missing, notes: (.notes + .address_notes // []),
-           next: ["sudo caxton move --hand-over"]}' | add_addresses | add_repairs "$kept" | add_forwarding_offer >"$scratch/result.json"
+           next: [if $missing == [] then "sudo caxton move --hand-over" else "sudo caxton move" end]}' |
+        add_trial | add_accepted | offer_acceptance "sudo caxton move" | add_addresses | add_repairs "$kept" | add_forwarding_offer >"$scratch/result.json"
     note_refusals_told
     note_conflicts_told
     print_move_result <"$scratch/result.json"

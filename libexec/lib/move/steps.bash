@@ -16,6 +16,8 @@ save_preparation     prepare    folded  -     -        choose the backups
 fetch_service_files  host       own     -     -        fetch the files of the services
 
 [trial]
+meet_needs           host       folded  -     -        see to what the services need
+try_services         host       own     -     -        try your services in a copy of this server
 try_dumps            host       own     -     -        try the dumps
 
 [lone_node]

@@ -38,6 +38,7 @@
 #   previous, notes    for the result
 #   address_notes      the same, but each run replaces them
 #   move_options       of the first step of a move, which has prepared this host
+#   accepted           the items of its --accept
 #   code, awaits_claim   of its last step: the hand-over's code; nothing is stored yet, so the old host may still take the move back
 #
 # The first step of a move keeps its progress in $preparation. A later run, or a recovery, goes on from there with newer backups.
@@ -283,6 +284,7 @@ note_refusals_told() {
 # ---- a move
 
 is_move() { ask_progress .move_options; }
+is_accepted() { ask_progress 'any(.accepted[]?; . == $name)' "$1"; }
 
 # awaits_claim: may be asked before there is a draft.
 awaits_claim() { [[ -e $CX_CONFIG.recovering ]] && recovering=$CX_CONFIG.recovering ask_progress .awaits_claim; }

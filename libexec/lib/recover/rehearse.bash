@@ -1,4 +1,4 @@
-# recover/rehearse.bash: `caxton recover --rehearse`; sourced by recover.
+# recover/rehearse.bash: `caxton recover --rehearse`; sourced by recover, and by move for its trial.
 #
 # The command boots a throwaway copy of this host (host-copy), and runs itself again in there. No node answers in the copy, so the
 # recovery is that of a lost cluster. Nothing is undone afterwards, because nothing outside the copy has changed.
@@ -37,30 +37,40 @@ has_copy_started() {
     { [[ -s $scratch/copy ]] && in_copy test -S /run/systemd/private; } || is_copy_gone
 }
 
-end_copy() {
-    trap '' INT TERM HUP
+stop_copy() {
     systemctl stop "$copy_unit" 2>/dev/null || true # it may have ended by itself
-    rm -rf "$scratch"
-    [[ ! -e $copy_changes ]] || give_up io "the rehearsal's data is still in $copy_changes" "sudo $lib/host-copy remove"
+    [[ ! -e $copy_changes ]] || give_up io "the copy's data is still in $copy_changes" "sudo $lib/host-copy remove"
 }
 
-# start_copy: systemd removes the copy, so that also happens after kill -9.
+end_copy() {
+    trap '' INT TERM HUP
+    rm -rf "$scratch"
+    stop_copy
+}
+
+# boot_copy: false, with $scratch/reason, if this host can't run one. systemd removes the copy, so that also happens after kill -9.
+boot_copy() {
+    if [[ $(systemctl is-active "$copy_unit") == deactivating ]]; then stop_copy; fi
+    tool systemd-run --quiet --collect --unit "$copy_unit" --description "Caxton: rehearsal of a recovery" \
+        --property={Delegate=yes,KillSignal=SIGKILL,TasksMax=infinity,TimeoutStopSec=30min} \
+        --property "ExecStopPost=$lib/host-copy remove" "$lib/host-copy" run "$scratch" 2>/dev/null || return
+    if ! poll 1800 has_copy_started || is_copy_gone; then
+        stop_copy
+        echo "this host can't run an isolated copy of itself: $(tail -n 2 "$scratch/copy.log" | paste -sd ' ')" >"$scratch/reason"
+        return 1
+    fi
+    in_copy timeout --foreground "$timeout" systemctl is-system-running --wait >/dev/null || true # the checks judge the units that matter
+}
+
 start_copy() {
     poll 5 is_copy_gone || give_up busy "another rehearsal is running on this host" "wait for it, or: sudo systemctl stop $copy_unit"
-    systemd-run --quiet --collect --unit "$copy_unit" --description "Caxton: rehearsal of a recovery" \
-        --property={Delegate=yes,KillSignal=SIGKILL,TasksMax=infinity,TimeoutStopSec=30min,"StandardError=file:$scratch/copy.log"} \
-        --property "ExecStopPost=$lib/host-copy remove" "$lib/host-copy" run "$scratch"
     trap end_copy EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM
     trap 'exit 129' HUP
     say "starting a copy of this host that reaches no other host"
-    if ! poll 1800 has_copy_started || is_copy_gone; then
-        give_up unavailable "this host can't run an isolated copy of itself: $(tail -n 2 "$scratch/copy.log" | paste -sd ' ')" \
-            "a rehearsal needs namespaces and overlay file systems, as a virtual machine has them"
-    fi
+    boot_copy || give_up unavailable "$(<"$scratch/reason")" "a rehearsal needs namespaces and overlay file systems, as a virtual machine has them"
     [[ ! -e $scratch/in-memory ]] || say "the restored data must fit into half of the memory. For more, mount ext4 or XFS at ${copy_changes%/*}"
-    in_copy timeout --foreground "$timeout" systemctl is-system-running --wait >/dev/null || true # the checks judge the units that matter
 }
 
 # hand_in_files: the copy has a /run and a /dev/shm of its own, and careful people keep the kit there.
@@ -75,13 +85,16 @@ hand_in_files() {
     done
 }
 
+# run_in_copy WORD…: runs this script there.
+run_in_copy() {
+    in_copy env --chdir "$PWD" --default-signal=INT,QUIT --unset={TMPDIR,SUDO_USER,CX_PROGRESS_FILE} "CX_REHEARSED_BY=${SUDO_USER-}" \
+        "CX_CONFIG=$host_config" "SSH_CONNECTION=$(find_connection)" "$BASH" "$script" "$@"
+}
+
 # enter_rehearsal: returns only in the copy.
 enter_rehearsal() {
     if [[ -e $copy_run/network ]]; then
-        export CX_REHEARSAL_NETWORK=$copy_run/network
-        mkdir -p ~/.config/caxton
-        mount -t tmpfs -o mode=700 owner ~/.config/caxton # the key that a recovery leaves there must not reach a disk
-        [[ -n ${option[advertise_addr]}${option[bind_addr]} ]] || option[advertise_addr]=127.0.0.1
+        settle_in_copy
         return
     fi
     need_spare_host
@@ -89,13 +102,19 @@ enter_rehearsal() {
     start_copy
     hand_in_files
     # Bash handles a signal at once only in `wait`.
-    in_copy env --chdir "$PWD" --default-signal=INT,QUIT --unset={TMPDIR,SUDO_USER} "CX_REHEARSED_BY=${SUDO_USER-}" \
-        "SSH_CONNECTION=$(find_connection)" "$BASH" "$script" "${script_arguments[@]}" <&0 &
+    run_in_copy "${script_arguments[@]}" <&0 &
     wait $!
     exit
 }
 
 # ---- in the copy
+
+settle_in_copy() {
+    export CX_REHEARSAL_NETWORK=$copy_run/network
+    mkdir -p ~/.config/caxton
+    mount -t tmpfs -o mode=700 owner ~/.config/caxton # the key that a recovery leaves there must not reach a disk
+    [[ -n ${option[advertise_addr]}${option[bind_addr]} ]] || option[advertise_addr]=127.0.0.1
+}
 
 # unlock_ca: a step. The copy always has the CA, and nobody can give cx-ca-serve its passphrase there by hand.
 unlock_ca() {

@@ -63,6 +63,7 @@ scratch_own=(
     old-host.json   # the lost host's facts, until they are in $kept
     recovering      # the draft of the progress
     copy            # the process id of a rehearsal's copy
+    copy.log        # what host-copy has said
     in-memory       # flag of host-copy: that copy has no disk
 
     # the node
@@ -93,6 +94,11 @@ scratch_own=(
     newest.json     # the newest backup of each name
     named           # the ids of the backups that the code names
     dump-is-missing # flag: a database server does not have its data
+    trial.json      # how the trial has ended (../move/trial.bash)
+    trial.out       # what its half in the copy has printed
+    trial.errors    # the same on stderr
+    no-room         # flag: the copy has filled the disk
+    accepted.json   # what fails, and is accepted
     note            # the draft of the hand-over's note
     unsaved.json    # what no backup has
     behind.json     # all that stays behind

@@ -200,8 +200,21 @@ restore_service() {
     filled+=("$1")
 }
 
+# may_stay_off NAME: a service that waits keeps all other units off. So a move goes on without a unit that the owner has accepted, or
+# that did not run on the old host either. Its trial goes on without any, which the comparison then names.
+may_stay_off() {
+    local unit
+    is_move || return 1
+    ! ${option[rehearse]} || return 0
+    for unit in $(described "$1" '.units[]'); do
+        unit=$(systemctl show --property Id --value -- "$unit")
+        systemctl is-active --quiet -- "$unit" || is_accepted "unit $unit" ||
+            [[ $(old_value '.inventory.unit | has($unit)' --arg unit "$unit") == false ]] || return 1
+    done
+}
+
 finish_service() {
-    if ! switch_units start "$1" || ! enable_units "$1"; then
+    if ! { switch_units start "$1" || may_stay_off "$1"; } || ! enable_units "$1"; then
         lack_service "$1"
         return
     fi

@@ -152,9 +152,11 @@ compare_with_lost_host   host     own     -        puts_rest_back  compare this 
 [verdict]  # a rehearsal ends with this, so its jobs, agents and backups stay held back
 check_services           finish   own     -        -               ask the sites and run the checks
 
-[work]
+[resume]
 resume_services          finish   folded  -        puts_rest_back  resume the drained services
     notes drains                  # this host knows which services a hand-over has drained
+
+[work]
 release_work             finish   folded  -        -               let jobs and agents run
 make_backup_keys         finish   folded  -        -               make backup keys
 set_up_timers            finish   folded  -        -               set up the timers

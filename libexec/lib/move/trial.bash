@@ -1,0 +1,187 @@
+# move/trial.bash: the end of the first command of a move, which tries the prepared host in a throwaway copy of it; sourced by move.
+#
+# The command runs itself again in the copy of a rehearsal (recover/rehearse.bash). There it rehearses the steps of a recovery that the
+# preparation has left. trial.jq says what their failures mean. Both halves meet in $scratch/trial.json:
+#
+#   {status: passed, failed or "not tried", reason: why it was not tried, not_tried: [{what, reason}], notes}
+# shellcheck shell=bash
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
+
+trial_link=$copy_run/trial # in the copy, it leads to the $scratch that was handed in
+trial_reserve_bytes=100000000
+
+# ---- in the copy
+
+is_in_trial() { [[ -e $trial_link ]]; }
+
+# look_for_trial: goes on from the preparation, with its backups. No other host answers here, so the copy is a cluster of its own.
+look_for_trial() {
+    local key
+    rm -r "$scratch"
+    scratch=$(readlink "$trial_link") kit_dir=$scratch/kit
+    recall_options
+    for key in seed advertise_addr bind_addr api_addr ca_url; do option[$key]=""; done
+    option[rehearse]=true
+    settle_in_copy
+    write_public "$CX_CONFIG.recovering" <"$preparation"
+    check_this_host
+    echo '{"members":[]}' >"$scratch/members.json"
+    touch "$scratch/answers"
+    decide ""
+    choose_backups
+    look_at_backups
+}
+
+# read_log_of WHAT: prints the last lines of a unit or a container, and those of systemd for a unit that has said nothing.
+# On another release, a unit may have another version in its name.
+read_log_of() {
+    local name=${1#* }
+    case $1 in
+        "unit "*/*) journalctl -q -o cat -n 200 "_UID=$(id -u -- "${name%%/*}")" "_SYSTEMD_USER_UNIT=${name#*/}" ;;
+        "unit "*)
+            if ! systemctl cat -- "$name" >/dev/null; then name=$(tr -s 0-9 '*' <<<"$name"); fi
+            journalctl -q -o json -n 200 --unit "$name" | jq -rs 'map(select(._PID != "1"))[] // .[] | .MESSAGE | strings'
+            ;;
+        "container "*) docker logs --tail 200 -- "$name" 2>&1 ;;
+    esac 2>/dev/null | cut -c 1-400 || true
+}
+
+judge_trial() {
+    local what is_cluster=false
+    if [[ $(list_known_nodes) != "${option[node_id]}" ]]; then is_cluster=true; fi
+    while IFS= read -r what; do
+        read_log_of "$what" </dev/null | jq -Rcn --arg what "$what" '{($what): [inputs]}'
+    done < <(jq -r .what "$scratch/missing") >"$scratch/logs"
+    touch "$scratch/verdicts.json"
+    jq -n --slurpfile missing "$scratch/missing" --slurpfile logs "$scratch/logs" --slurpfile verdicts "$scratch/verdicts.json" \
+        --slurpfile old "$facts" --slurpfile compared "$scratch/comparison.json" --arg fileless "$(list_units_without_file)" \
+        --arg vpn "$vpn_units" --argjson is_cluster "$is_cluster" '
+        {$missing, logs: ($logs | add), verdicts: $verdicts[0], old: $old[0], compared: $compared[0].missing, fileless: ($fileless / "\n"),
+         $vpn, $is_cluster}' | jq -c -f "$lib/move/trial.jq"
+}
+
+# rehearse_finish: prints the judgement after the records. A service that fails must not hide what else will, so all starts without it.
+rehearse_finish() {
+    local name result
+    look_for_trial
+    lock_host
+    begin_run move '{"stage": "trial"}'
+    run_steps begin node services
+    if [[ $(list_awaited) == *"data of "* ]]; then
+        fail_step "the backups lack the $(list_awaited | grep '^data of ' | name_some)"
+    fi
+    for name in $(list_unfinished_backups); do
+        if [[ $name != "$rest" ]]; then note_service_done "$name"; fi
+    done
+    run_steps units comparison verdict
+    result=$(judge_trial)
+    end_run 'done'
+    echo "$result"
+}
+
+# ---- on the prepared host
+
+# skip_trial REASON
+skip_trial() {
+    outcome=skipped detail=$1
+    jq -nc --arg reason "$1" '{status: "not tried", $reason, not_tried: [], notes: ["Your services were not tried: \($reason)."]}' >"$scratch/trial.json"
+}
+
+# has_copy_room: a program on a full disk fails with all kinds of errors.
+has_copy_room() {
+    local free
+    free=$(stat --file-system --format '%a %S' "/proc/$(<"$scratch/copy")/root/" 2>/dev/null | awk '{printf "%.0f\n", $1 * $2}' | integer 0) || return 0
+    ((free > trial_reserve_bytes))
+}
+
+# run_trial: writes the output of the copy's half to $scratch/trial.out, until that ends or the room runs out.
+run_trial() {
+    local pid words=(--yes --json --timeout "${timeout}s")
+    if ${option[force]}; then words+=(--force); fi
+    hand_in_files
+    in_copy mkdir -m 0700 "$scratch"
+    tar -c -C "$scratch" kit kit.json survey survey.json old-host.json | in_copy tar -x -C "$scratch"
+    in_copy ln -s "$scratch" "$trial_link"
+    (close_inherited && run_in_copy "${words[@]}") </dev/null >"$scratch/trial.out" 2>"$scratch/trial.errors" &
+    pid=$!
+    while has_copy_room; do
+        kill -0 "$pid" 2>/dev/null || return 0
+        nap 0.5
+    done
+    touch "$scratch/no-room"
+}
+
+# take_judgement: what this host has found already stays as it is.
+take_judgement() {
+    local advice="fix it on this server; the trial's log is $kept/trial.log"
+    jq -c --slurpfile known "$scratch/missing" --arg advice "$advice" '.missing[] | select(IN(.what, .alias; $known[].what) | not)
+        | {what, reason, command: $advice}' <<<"$1" >"$scratch/failures"
+    cat "$scratch/failures" >>"$scratch/missing"
+    jq -c '{status: (if .missing == [] then "passed" else "failed" end), not_tried, notes}' <<<"$1" >"$scratch/trial.json"
+}
+
+# try_services: a step.
+try_services() {
+    local judgement
+    ! is_planned || return 0
+    rm -f "$kept/trial.log"
+    if ! has_all_files || [[ -s $scratch/lacking-images ]]; then
+        skip_trial "this server does not have all their files and images yet"
+        return
+    elif ! boot_copy; then
+        skip_trial "$(<"$scratch/reason")"
+        return
+    fi
+    run_trial
+    in_copy journalctl --no-pager --lines 5000 >"$scratch/trial.log" 2>&1 || true # the copy may have ended
+    stop_copy
+    install -m 0600 "$scratch/trial.log" "$kept/trial.log"
+    judgement=$(tail -n 1 "$scratch/trial.out" | jq -c 'select(.not_tried)' 2>/dev/null) || true
+    if [[ -e $scratch/no-room ]] || grep -qF 'No space left on device' "$scratch"/trial.{out,errors}; then # the words of the C library
+        skip_trial "the copy of this server has too little room. Mount a disk at ${copy_changes%/*}"
+    elif [[ -z $judgement ]]; then
+        note_reason "$scratch/trial.errors" 1 "the copy"
+        skip_trial "$(jq -Rrn 'first(inputs | fromjson? | select(.status == "failed").detail | strings)' "$scratch/trial.out" | grep . || cat "$scratch/reason")"
+    else
+        take_judgement "$judgement"
+    fi
+}
+
+was_tried() {
+    jq -e '.status != "not tried"' "$scratch/trial.json" >/dev/null
+}
+
+# add_trial: completes the result on stdin.
+add_trial() {
+    touch "$scratch/trial.json"
+    jq -c --slurpfile trial "$scratch/trial.json" 'if $trial == [] then . else .trial = ($trial[0] | del(.notes)) | .notes += $trial[0].notes end'
+}
+
+# ---- without a copy
+
+# list_units_without_file: prints those that ran on the old host. As in compare.jq, another release may have another version in a name.
+list_units_without_file() {
+    local units=()
+    mapfile -t units < <(if is_other_release; then old_value '.running - (.running - .enabled) | .[]'; else old_value '.running[]'; fi | only_restored)
+    ((${#units[@]})) || return 0
+    systemctl show --property Id,LoadState -- "${units[@]}" | awk -v RS= '/LoadState=not-found/ {sub(/^(.*\n)?Id=/, ""); print $1}' >"$scratch/fileless"
+    if [[ -s $scratch/fileless ]] && is_other_release; then
+        jq -Rr --rawfile here <(systemctl list-unit-files --no-legend | cut -d ' ' -f 1) 'def shape: gsub("[0-9]+(\\.[0-9]+)*"; "#");
+            select(shape | IN($here / "\n" | .[] | shape) | not)' "$scratch/fileless"
+    else
+        cat "$scratch/fileless"
+    fi
+}
+
+# report_units_without_file: false if there is none, other than the accepted ones.
+report_units_without_file() {
+    local unit status=1
+    for unit in $(list_units_without_file); do
+        ! is_accepted "unit $unit" || continue
+        add_missing "unit $unit" "it ran on the old host, and has no unit file here" "install its package, or copy its file; then: $recover_line"
+        status=0
+    done
+    return "$status"
+}

@@ -1,0 +1,86 @@
+# Says what the failures in the trial of a move mean. Pure. The input:
+#
+#   missing      [{what, reason}], as the steps in the copy have reported them
+#   compared     those of compare.jq, whose reasons quote nothing
+#   logs         {WHAT: the last lines of that unit or container}
+#   verdicts     of recover/verdict.jq, or null
+#   old          host.json of the old host
+#   fileless     the units that have no file here
+#   vpn          the pattern of the units of VPNs
+#   is_cluster   there are other hosts, on which any site or check may depend
+#
+# The output: missing and not_tried, both [{what, reason}], and notes. An item with `alias` may be known under that name already.
+
+include "what_works" {search: "../jq"};
+
+def kind: .what | split(" ")[0];
+def name: .what | sub("^[^ ]* "; "");
+
+# Takes the errors among a program's last lines. Those of a stack are indented, and a warning has not ended it.
+def find_errors:
+    map(select(test("^\\S"))) as $lines
+    | $lines | map(select(test("warn|notice"; "i") | not)
+        | select(test("error|fatal|emerg|exception|fail|panic|cannot|can't|could not|unable|denied|not found|no such|invalid|unknown"; "i")
+                 or ({message: .} | blames_network)))
+    | if . == [] then $lines[-2:] else reduce reverse[] as $line ([]; if length < 5 and all(. != $line) then [$line] + . else . end) end;
+
+def explain($trial):
+    .what as $what
+    | if kind | IN("unit", "container") | not then .
+      elif name | IN($trial.fileless[]) then .reason = "it ran on the old host, and has no unit file here"
+      else .reason = ([first($trial.compared[] | select(.what == $what).reason) // .reason, ($trial.logs[$what] // [] | find_errors | join(" "))] - [""]
+                      | join(": "))
+      end
+    # A service whose unit does not start is not reported as such in a trial.
+    | if kind == "service" then . + {alias: .what, what: "dump of \(name)"} else . end;
+
+# ---- what the copy can't show
+
+# These are the words of other programs. The copy shares the kernel of this host, and must not change it.
+def blames_kernel: .reason | test("(/sys/|sysctl).*(read-only file system|permission denied)|modprobe"; "i");
+
+def needs_more_than_copy($trial):
+    ({message: .reason} | blames_network) or (kind == "unit" and (blames_kernel or (name | test($trial.vpn))));
+
+# Lists the ports that this unit or container had on the old host. The inventory does not say which container has which port.
+def ports_of($trial):
+    (if kind == "unit" then [name | sub("^.*/"; "")] elif kind | IN("container", "podman") then ["docker.service", "container"] else [] end) as $owners
+    | $trial.old.inventory.port // {} | to_entries[] | select(.value | split(" ")[1] | IN($owners[])).key;
+
+# True for a port, site or check that fails at one of these ports, or at a socket with the name of one of these units.
+def depends_on($ports; $units):
+    if kind == "port" then name | IN($ports[])
+    elif kind | IN("site", "check") then
+        any(.reason | scan("(?:port |[]0-9a-z]:)([0-9]+)\\b")[0]; "\(.)/tcp" | IN($ports[]))
+        or any(.reason | scan("/[^ :\"]+\\.sock"); . as $socket | any($units[]; . as $unit | $socket | contains($unit)))
+    else false end;
+
+# ---- the judgement
+
+# A port says no more than its unit, and would have to be accepted by itself.
+def fold_ports($trial):
+    [.[] | select(kind == "unit") | ports_of($trial)] as $folded | [.[] | select(kind == "port") | name] as $closed
+    | map(select(kind == "port" and (name | IN($folded[])) | not)
+        | [select(kind == "unit") | ports_of($trial) | select(IN($closed[]))] as $ports
+        | if $ports == [] then . else .reason += " (nothing listens on \($ports | join(", ")))" end);
+
+def answered($trial; condition):
+    [$trial.verdicts | values | .sites[], .checks[] | select(condition)
+     | {what: (if .name then "check \(.name) of \(.service)" else "site \(.site)" end), reason: ([.message, .log | values] | join(". "))}];
+
+def sentence($start): select(length > 0) | "\($start): \(map("\(.what) (\(.reason))") | join("; ")).";
+
+. as $trial
+# Some accounts get their keys and passwords only with --finish.
+| (.missing | unique_by(.what) | map(select(kind | IN("key", "password") | not) | {what, reason} | explain($trial))) as $failures
+| ($failures | map(select(needs_more_than_copy($trial)))) as $causes
+# Cron starts nothing in the copy.
+| [($causes[] | ports_of($trial)), (.old.listeners // {} | to_entries[] | select(.value.is_lasting).key)] as $ports
+| [$causes[] | select(kind == "unit") | name | sub("^.*/"; "") | sub("[.][a-z]+$"; "")] as $units
+| ($failures | map(.is_excused = (needs_more_than_copy($trial) or depends_on($ports; $units) or ($trial.is_cluster and (kind | IN("site", "check")))))
+   | fold_ports($trial)) as $judged
+| (($judged | map(select(.is_excused) | {what, reason})) + answered($trial; .verdict == "not tried")) as $not_tried
+| {missing: ($judged | map(select(.is_excused | not) | del(.is_excused))), $not_tried,
+   notes: [($not_tried | sentence("These were not tried, since the trial has no network, no other hosts and no cron")),
+           (answered($trial; .verdict == "failed" and .worked == null)
+            | sentence("These fail in the trial, and the backup does not say whether they work on the old host"))]}
