@@ -26,7 +26,7 @@ typedef enum cx_move_part {
 } cx_move_part;
 
 cx_move_part cx_recovery_find_move(const char *config_path);
-/* Makes the empty file CONFIG.taken-back, on which systemd has `caxton move --watch` stop this host. */
+/* Makes the empty file CONFIG.taken-back, on which systemd has `caxton move` stop this host. */
 void cx_recovery_note_taken_back(const char *config_path);
 /* Reads which services of this node a recovery has given up: {SERVICE: TIME}, or NULL. Their backups up to then have data that
  * no later one has. */

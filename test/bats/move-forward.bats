@@ -92,6 +92,28 @@ yes  true   other  other ssh host keys
 END
 }
 
+# ---- the way back
+
+@test "way back: even --force refuses while ssh has the old keys at the forwarded address, on whichever port" {
+    start_sshd
+    echo '{"forward": {"address": "new"}}' >note
+    jq -n --arg port "$sshd_port/tcp" '{inventory: {port: {($port): "public ssh.service"}}}' >facts
+    take_back_with() { # KEY
+        inside <<END
+            note=note facts=facts option[force]=true
+            echo '{"advertise_addr": "127.0.0.1:7946"}' >"\$scratch/host.json"
+            list_host_keys() { cat $1; }
+            list_ssh_ports() { echo $sshd_port; }
+            takes_connection() { [[ \$1:\$2 == new:$sshd_port ]]; }
+            timeout() { command timeout "\${@/#new/$sshd_host}"; } # the test's address would count as this host's own
+            refuse_living_successor
+END
+    }
+    run -75 take_back_with sshd/ed25519.pub
+    assert_output --partial "port $sshd_port of new"
+    run -0 take_back_with sshd/key.pub
+}
+
 # ---- the old server's firewall
 
 @test "firewall: a port that a container had published is opened while it is passed on, and no other" {

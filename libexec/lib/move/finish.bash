@@ -183,6 +183,11 @@ warn_of_claim() {
     is_dry_run || ! awaits_claim || say "from here on --undo refuses. If this is interrupted, run it again: $recover_line"
 }
 
+store_records_with() { # OPTION…
+    tool cx-backup records "$@" --json >"$scratch/records.json" ||
+        fail_step "$(jq -r 'first(.destinations[].reason | strings)' "$scratch/records.json" | grep . || cat "$scratch/reason")"
+}
+
 # claim_name: an --undo makes its backup and then looks for the claim; this claims and then looks for a backup. So one sees the other.
 claim_name() {
     local repos
@@ -190,8 +195,7 @@ claim_name() {
     check_code
     [[ $lost != cluster ]] || warn_of_claim
     mapfile -t repos < <(list_chosen_repos | sed 's/^/--repo=/')
-    tool cx-backup records "${repos[@]}" --json >"$scratch/records.json" ||
-        fail_step "$(jq -r 'first(.destinations[].reason | strings)' "$scratch/records.json" | grep . || cat "$scratch/reason")"
+    store_records_with "${repos[@]}"
     note_step_done claim
     check_code
     note_claim

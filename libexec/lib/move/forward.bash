@@ -47,8 +47,12 @@ ask_host_key() {
     esac
 }
 
+takes_connection() { # ADDRESS PORT SECONDS
+    timeout "$3" bash -c ': <"/dev/tcp/$0/$1"' "$1" "$2" 2>/dev/null
+}
+
 is_serving() { # ADDRESS
-    timeout 1 bash -c ': </dev/tcp/$0/443' "$1" 2>/dev/null || timeout 1 bash -c ': </dev/tcp/$0/80' "$1" 2>/dev/null
+    takes_connection "$1" 443 1 || takes_connection "$1" 80 1
 }
 
 # read_forward_address: prints that of --forward-to as the kernel spells it. A name is refused, since DNS is about to change.

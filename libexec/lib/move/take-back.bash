@@ -33,10 +33,11 @@ look_at_storage() {
         "move the host again, to this machine with a fresh Debian"
 }
 
-# list_successor_addresses: prints those of the new server, unless it has got this one's.
+# list_successor_addresses: prints those of the new server, unless it has got this one's. The storage may know only a private one.
 list_successor_addresses() {
     local address
-    for address in $(jq -r '.advertise_addr | strings | sub(":[0-9]+$"; "") | ltrimstr("[") | rtrimstr("]")' "$scratch/host.json"); do
+    for address in $(hand_over_value '[.forward.address, ($host[0].advertise_addr | strings | sub(":[0-9]+$"; "") | ltrimstr("[") | rtrimstr("]"))]
+        | unique[] | strings' --slurpfile host "$scratch/host.json"); do
         [[ " $(hostname -I) $(own_value advertise_addr | sed -E 's/:[0-9]+$//; s/[][]//g') " == *" $address "* || $address == @(127.*|::1) ]] || echo "$address"
     done
 }
@@ -47,7 +48,7 @@ list_answers() {
     for address; do
         for port in $(jq -r '[22, (.inventory.port // {} | to_entries[] | select(.value | startswith("public")).key | select(endswith("/tcp"))
             | rtrimstr("/tcp") | tonumber)] | unique[]' "$facts"); do
-            if timeout 3 bash -c ': <"/dev/tcp/$0/$1"' "$address" "$port" 2>/dev/null; then echo "port $port of $address"; fi &
+            if takes_connection "$address" "$port" 3; then echo "port $port of $address"; fi &
             pids+=($!)
         done
     done
@@ -60,7 +61,11 @@ list_answers() {
 
 # has_own_ssh_key ADDRESS: a move takes the host keys along, so no stranger has got that address.
 has_own_ssh_key() {
-    grep -qFf <(cut -s -d ' ' -f 2 /etc/ssh/ssh_host_*_key.pub </dev/null) <(ssh-keyscan -T 3 -- "$1" 2>/dev/null)
+    local port
+    for port in $(list_ssh_ports); do
+        if [[ $(ask_host_key "$1" "$port") == same ]]; then return 0; fi
+    done
+    return 1
 }
 
 refuse_living_successor() {
@@ -110,11 +115,6 @@ list_new_keys() {
         grep -vFx -f <(sed -sn 2p "$keys/sign.pub" "$keys"/earlier-keys/*.pub) | sort -u || true
 }
 
-store_records_with() { # OPTION…
-    tool cx-backup records "$@" --json >"$scratch/records.json" ||
-        fail_step "$(jq -r 'first(.destinations[].reason | strings)' "$scratch/records.json" | grep . || cat "$scratch/reason")"
-}
-
 # store_way_back: the CA signs that the new server's keys are taken back. Nothing of the team starts before the storage has that.
 # A second run may find no key any more: the CA then has them already.
 store_way_back() {
@@ -155,8 +155,7 @@ outrank_settings() {
 # resume_backups: the node's backup has the CA's new records. The timers make up for those of the services.
 resume_backups() {
     ! is_planned || return 0
-    CX_IN_TURN=1 tool cx-backup create --no-services --type incremental --wait 10m --quiet --json >/dev/null 2>&1 ||
-        add_missing backups "$(<"$scratch/reason")" "fix that, then: $recover_line"
+    back_up_node || add_missing backups "$(<"$scratch/reason")" "fix that, then: $recover_line"
     start_backup_jobs
 }
 

@@ -17,9 +17,8 @@ watch_way_back() {
     if [[ $lost != cluster ]]; then outcome=skipped && return; fi
     ! is_planned || return 0
     printf '%s\n' '[Unit]' 'Description=Caxton: stop if the move to this server is taken back' '[Service]' Type=exec \
-        Environment=PATH=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
-        EnvironmentFile=-/etc/default/cx 'ExecStart=-/usr/bin/env caxton move --watch-way-back' '[Install]' WantedBy=multi-user.target |
-        write_public "$way_back_units.service"
+        "Environment=PATH=$unit_path" EnvironmentFile=-/etc/default/cx 'ExecStart=-/usr/bin/env caxton move --watch-way-back' \
+        '[Install]' WantedBy=multi-user.target | write_public "$way_back_units.service"
     printf '%s\n' '[Path]' "PathChanged=$CX_CONFIG.taken-back" '[Install]' WantedBy=multi-user.target | write_public "$way_back_units.path"
     tool systemctl enable --quiet --no-reload cx-way-back.{service,path}
     tool systemctl start cx-way-back.path

@@ -83,6 +83,10 @@ watch_for_successor() {
 
 claimed_hint="if it has not ended there, run sudo caxton move --finish again. To serve from here again without that data, switch it off, and run sudo caxton move --take-back --kit FILE. If it is lost, sudo caxton recover on an empty host brings its data back"
 
+back_up_node() {
+    CX_IN_TURN=1 tool cx-backup create --no-services --type incremental --wait 10m --quiet --json >/dev/null 2>&1
+}
+
 # void_code: a newer backup does that. finish.bash says why the second look is needed.
 void_code() {
     local reason=""
@@ -91,7 +95,7 @@ void_code() {
     if [[ $note == *.handed-over ]]; then rename_note handing-over; fi
     if [[ $successor != no ]]; then
         reason=$successor
-    elif CX_IN_TURN=1 tool cx-backup create --no-services --type incremental --wait 10m --quiet --json >/dev/null 2>&1; then
+    elif back_up_node; then
         look_for_successor
     else
         reason=$(<"$scratch/reason")
