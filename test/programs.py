@@ -34,7 +34,7 @@ OPTIONAL = {
     "iptables-save", "ip6tables-save",  # a host without them has no rules of iptables
     "chattr", "lsattr", "debconf-communicate", "systemd-escape", "python3",  # every Debian that a recovery or a journey runs on has them
     "nginx", "sshd", "iptables", "ipset", "netfilter-persistent",  # asked about their own settings, where a host has them
-    "debconf-set-selections", "postconf", "mailq", "ssh-keygen",  # run on the machines of test/journeys
+    "debconf-set-selections", "postconf", "mailq", "postqueue", "sendmail", "ssh-keygen",  # run on the machines of test/journeys
 }
 
 # Commands and functions that start what their arguments say.
