@@ -57,6 +57,22 @@ END
     assert_output "take_new_address restore_login restore_all_services restart_with_new_address"
 }
 
+@test "steps: a drained service is resumed before its sites are asked, which would wait for it in vain" {
+    local run stand_ins='
+        for name in look_for_finish plan_move choose_last_backups look_at_backups confirm_move lock_host begin_run take_data rebuild_host \
+            finish_host list_awaited; do
+            source <(echo "$name() { :; }")
+        done
+        is_recovered() { false; }
+        run_step() { echo "$2" && if [[ $2 == check_services ]]; then exit; fi; }
+        CX_CONFIG=none recovering=$scratch/recovering lost=host rest_mode=back
+        echo {} | tee "$recovering" >"$scratch/recovery.json"'
+    for run in "recover act" "move finish_move"; do
+        run -0 inside "${run%% *}" <<<"$stand_ins; ${run#* }"
+        assert_equal "${lines[*]: -2}" "resume_services check_services"
+    done
+}
+
 @test "steps: a move keeps what it has prepared, until the facts of that step change" {
     echo '{"done": ["consent", "accounts", "packages", "all packages", "firewall", "images", "choices", "files below /"]}' >preparation
     echo '{"images": [1], "inventory": {"masked": 1}}' >host.json

@@ -264,7 +264,7 @@ finish_move() {
     take_data
     run_steps services units node
     finish_host
-    run_steps verdict resume
+    run_steps resume verdict
     if [[ -z $(list_awaited) ]]; then set_accepted_aside; fi
     run_steps work silence
     result=$(make_result | add_accepted | add_advice | jq -c --argjson ports "$(if is_dry_run; then echo '[]'; else list_open_ports; fi)" '. + {stage: "finished", open_ports: $ports}')

@@ -59,7 +59,7 @@ adopt_drains() {
     note_step_done drains
 }
 
-# resume_services: a step, after the verdict. A drain may have switched a site off, so a verdict with failures is asked for again.
+# resume_services: a step, before the verdict, since a drain may have switched a site off.
 resume_services() {
     ! is_planned || return 0
     if [[ $(old_value '.drained | length') == 0 || -n $(list_awaited) ]]; then
@@ -68,9 +68,4 @@ resume_services() {
     fi
     is_step_done drains || adopt_drains
     resume_drained "$facts"
-    if jq -e '.missing != []' "$scratch/verdicts.json" &>/dev/null; then
-        jq -c --slurpfile verdicts "$scratch/verdicts.json" 'select(IN($verdicts[0].missing[]) | not)' "$scratch/missing" >"$scratch/still-missing"
-        cat "$scratch/still-missing" >"$scratch/missing"
-        check_services
-    fi
 }

@@ -149,12 +149,12 @@ start_host_units         host     own     -        puts_rest_back  start the uni
 compare_with_lost_host   host     own     -        puts_rest_back  compare this host with the lost one
     moving compare this host with the old one
 
-[verdict]  # a rehearsal ends with this, so its jobs, agents and backups stay held back
-check_services           finish   own     -        -               ask the sites and run the checks
-
-[resume]
+[resume]  # not in a rehearsal
 resume_services          finish   folded  -        puts_rest_back  resume the drained services
     notes drains                  # this host knows which services a hand-over has drained
+
+[verdict]  # a rehearsal ends with this, so its jobs, agents and backups stay held back
+check_services           finish   own     -        -               ask the sites and run the checks
 
 [work]
 release_work             finish   folded  -        -               let jobs and agents run
