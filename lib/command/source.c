@@ -148,6 +148,18 @@ static void read_exact_time(const cx_source *source, cx_repo *repo, cx_stored_ba
         stored->created_ms = manifest->created_ms;
 }
 
+/* Reads the times of all backups in the second of this one: one without its milliseconds would be sorted before the others. */
+static void read_exact_second(const cx_source *source, cx_repo *repo, size_t at)
+{
+    cx_stored_backup *items = source->backups.items;
+    const int64_t second = items[at].created_ms / 1000;
+
+    while (at > 0 && items[at - 1].created_ms / 1000 == second)
+        at--;
+    for (; at < source->backups.count && items[at].created_ms / 1000 == second; at++)
+        read_exact_time(source, repo, &items[at]);
+}
+
 /* Sorts the backups by their signed times. An id has only the second, so within a second the manifests decide. */
 static void sort_backups(cx_source *source, cx_repo *repo)
 {
@@ -157,8 +169,7 @@ static void sort_backups(cx_source *source, cx_repo *repo)
     for (size_t i = 1; i < source->backups.count; i++)
         for (size_t j = i; j-- > 0 && items[j].created_ms / 1000 == items[i].created_ms / 1000;)
             if (cx_stored_has_name(&items[j], items[i].name)) {
-                read_exact_time(source, repo, &items[j]);
-                read_exact_time(source, repo, &items[i]);
+                read_exact_second(source, repo, i);
                 break;
             }
     cx_stored_backups_sort(&source->backups);

@@ -166,3 +166,22 @@ for number in itertools.count():
     run ! cx-config policy backup
     assert_output --partial 'unknown frequency'
 }
+
+@test "frequent: after a backup by hand, each row of list is one run, and its time selects that run's backups" {
+    local word time times
+    echo "{user: $(id -un), backup: {streams: {rows: {save: [cat, $PWD/rows], load: [cat]}}}}" >etc/services/db.yaml
+    echo hand | tee rows >src/a
+    cx-backup create --quiet --service shop >.created
+    for word in one two three; do
+        echo "$word" | tee rows >src/a
+        cx-backup run --quiet --interim >.run
+    done
+    run -0 cx-backup list
+    assert_json '.runs | map(.saved | join(","))' '["shop","the node,db,shop","the node,db,shop","the node,db,shop"]'
+    mapfile -t times < <(jq -r '.runs[1:][].local_time' <<<"$output")
+    assert_equal "$(for time in "${times[@]}"; do
+        cx-backup dump --service db rows --at "$time" && cx-backup dump "$PWD/src/a" --at "$time"
+    done | xargs)" 'one one two two three three'
+    run -0 cx-backup find "$PWD/src/a" --table
+    assert_output --partial "M ${times[1]:0:19}"
+}

@@ -7,7 +7,9 @@
 #include "cli/terminal.h"
 #include "look.h"
 #include "moments.h"
+#include "repo/backup_runs.h"
 #include "repo/search.h"
+#include "service/service.h"
 
 /* One path in the backups of one name. */
 struct history {
@@ -176,7 +178,7 @@ static bool search_backups(struct finder *finder, const char *id, cx_err *err)
         const cx_stored_backup *stored = &source->backups.items[i];
 
         if (i == run_end && finder->look.run->table) {
-            run_end = backup_find_run_end(&source->backups, i);
+            run_end = cx_backup_run_end(&source->backups, i, CX_SERVICE_REST);
             backup_write_moment(source->repo, &source->backups, run_end - 1, finder->moment);
         }
         if ((id == NULL || strcmp(id, stored->id) == 0) &&

@@ -7,7 +7,9 @@
 #include "command/kit_note.h"
 #include "command/source.h"
 #include "moments.h"
+#include "repo/backup_runs.h"
 #include "repo/search.h"
+#include "service/service.h"
 
 struct list_options {
     backup_place place;
@@ -197,7 +199,7 @@ static void add_runs(cx_repo *repo, const cx_stored_backups *stored, json_t *doc
     json_t *runs = json_array();
 
     for (size_t at = 0; at < stored->count;) {
-        const size_t end = backup_find_run_end(stored, at);
+        const size_t end = cx_backup_run_end(stored, at, CX_SERVICE_REST);
         json_t *saved = json_array(), *failed = json_array();
         int64_t new_bytes = 0;
 

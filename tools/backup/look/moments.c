@@ -7,35 +7,7 @@
 
 #include "look.h"
 
-enum {
-    PAUSE_MAX_MS = 10 * 60 * 1000, /* the timers of node and services start up to 5 minutes apart */
-    DAY_SECONDS = 24 * 60 * 60,
-};
-
-static bool continues_run(const cx_stored_backups *stored, size_t first, size_t next)
-{
-    const cx_stored_backup *backup = &stored->items[next];
-    int64_t ended_ms = 0;
-
-    for (size_t i = first; i < next; i++) {
-        const cx_stored_backup *earlier = &stored->items[i];
-
-        if (cx_stored_has_name(earlier, backup->name) || earlier->is_future != backup->is_future)
-            return false;
-        ended_ms =
-            earlier->arrived_ms > earlier->created_ms ? earlier->arrived_ms : earlier->created_ms;
-    }
-    return backup->created_ms <= ended_ms + PAUSE_MAX_MS;
-}
-
-size_t backup_find_run_end(const cx_stored_backups *stored, size_t first)
-{
-    size_t end = first + 1;
-
-    while (end < stored->count && continues_run(stored, first, end))
-        end++;
-    return end;
-}
+enum { DAY_SECONDS = 24 * 60 * 60 };
 
 static long find_offset_seconds(int64_t seconds)
 {
