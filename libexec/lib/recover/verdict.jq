@@ -11,7 +11,7 @@ def counts: .verdict == "failed" and $doubt == "" and (.worked or ($is_strict an
 
 def missing:
     {what: what, reason: reason,
-     command: (if .name then "see why with sudo cx-health run-checks \(.service | @sh) --once, and fix it"
+     command: (if .name then "see why with sudo caxton health run-checks \(.service | @sh) --once, and fix it"
                else "see why in the logs of the web server and the application, and fix it" end + $advice)};
 
 def sentence($start; item):
