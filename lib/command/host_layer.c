@@ -118,15 +118,14 @@ static bool read_service_rules(cx_source *source, cx_host_layer *layer, cx_err *
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
-    CX_AUTO(cx_json_free) json_t *service = NULL;
     const json_t *backup, *patterns, *pattern;
     size_t at;
 
     if (!read_description(source, layer, path, &text, err) ||
         !cx_conf_parse(cx_buffer_bytes(&text), path, &conf, &errors, err))
         return false;
-    service = cx_conf_to_json(cx_conf_root(conf));
-    backup = json_object_get(service, "backup");
+    layer->description = cx_conf_to_json(cx_conf_root(conf));
+    backup = json_object_get(layer->description, "backup");
     patterns = json_object_get(backup, "exclude");
     if (json_is_string(patterns))
         cx_exclude_add(&layer->exclude, json_string_value(patterns));
@@ -192,6 +191,7 @@ void cx_host_layer_free(cx_host_layer *layer)
     cx_free(&layer->name);
     cx_list_free(&layer->roots);
     cx_json_free(&layer->facts);
+    cx_json_free(&layer->description);
     cx_list_free(&layer->holes);
     cx_exclude_free(&layer->exclude);
     cx_list_free(&layer->links);

@@ -18,9 +18,10 @@ typedef struct cx_host_layer {
 
     /* What it leaves out below them, once cx_host_layer_read_rules was called: */
     bool has_rules;
-    json_t *facts;      /* host.json of the rest; else NULL */
-    cx_list holes;      /* paths */
-    cx_exclude exclude; /* patterns */
+    json_t *facts;       /* host.json of the rest; else NULL */
+    json_t *description; /* the service file of another backup; else NULL */
+    cx_list holes;       /* paths */
+    cx_exclude exclude;  /* patterns */
     bool is_vague;  /* it leaves out more, and does not say what: so it covers only what it has */
     cx_list links;  /* of the rest: its links by which a service's backup has reached its files */
     cx_list linked; /* where those files really are */

@@ -179,7 +179,7 @@ static bool is_only_parent(const restore_job *job, const restore_place *place, c
     struct stat info;
 
     return job->glob != NULL && lstat(staged, &info) == 0 && S_ISDIR(info.st_mode) &&
-           !restore_is_named(job->glob, path);
+           !restore_asks_for(job, path);
 }
 
 /* Marks the copied leases as the latest ones. Without the mark, the node would take them for an

@@ -6,6 +6,8 @@
 #include "repo/files/snapshot.h"
 #include "restore.h"
 
+enum { PAGE_SIZE_MIN = 512 };
+
 /* ---- names and paths */
 
 const char restore_mark_name[] = ".cx-restore.json";
@@ -44,9 +46,9 @@ char *restore_database_of(const char *path)
     return cx_snapshot_is_companion(path, database) ? CX_TAKE(database) : cx_strdup(path);
 }
 
-bool restore_is_named(const char *glob, const char *path)
+bool restore_has_size_of_database(int64_t size)
 {
-    return cx_scope_names(glob, path) || cx_snapshot_is_companion(path, glob);
+    return size > 0 && size % PAGE_SIZE_MIN == 0;
 }
 
 /* ---- components */
@@ -73,6 +75,33 @@ bool restore_is_spared(const restore_job *job, const char *path)
 {
     return job->spared != NULL && cx_map_count(job->spared) > 0 &&
            cx_map_get(job->spared, path) != NULL;
+}
+
+/* --path asks for an entry itself, for a directory above it, or for the database whose journal it is. */
+bool restore_asks_for(const restore_job *job, const char *path)
+{
+    return (job->is_literal ? cx_source_is_below(path, job->glob)
+                            : cx_scope_names(job->glob, path)) ||
+           cx_snapshot_is_companion(path, job->glob);
+}
+
+bool restore_moves_newer_files(const restore_job *job)
+{
+    return job->target == NULL && job->glob == NULL;
+}
+
+/* A backup follows the links on the way to its own paths, so these stay. */
+bool restore_may_displace(const restore_job *job, const char *path, bool is_link)
+{
+    const cx_host_view *view = &job->backup->view;
+
+    if (!job->added.is_exact || job->glob == NULL || !cx_source_is_below(path, job->glob))
+        return false;
+    for (size_t i = 0; is_link && i < view->count; i++)
+        for (size_t j = 0; j < view->layers[i].roots.count; j++)
+            if (cx_source_is_below(view->layers[i].roots.items[j], path))
+                return false;
+    return true;
 }
 
 bool restore_is_partial(const restore_job *job)

@@ -6,7 +6,7 @@
 
 bool restore_wants(const restore_job *job, const char *path)
 {
-    return restore_is_named(job->glob, path) && !restore_is_spared(job, path) &&
+    return restore_asks_for(job, path) && !restore_is_spared(job, path) &&
            cx_source_find_above(&job->untouched, path) == NULL &&
            restore_recovery_takes(&job->recovery, path);
 }

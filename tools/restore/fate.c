@@ -184,6 +184,12 @@ bool restore_is_shared(const char *path)
     return has_match(shared, path, 0);
 }
 
+bool restore_is_of_machine(const char *path)
+{
+    return is_among(own_units, path) || is_among(of_machine, path) || is_among(of_programs, path) ||
+           is_below("etc/ssh/ssh_host_*", path);
+}
+
 bool restore_is_of_system(const char *path)
 {
     return is_among(dropped, path) || is_among(own_units, path) || is_among(of_machine, path) ||

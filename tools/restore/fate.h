@@ -47,5 +47,7 @@ typedef struct restore_facts {
 restore_fate restore_decide_fate(const restore_facts *facts);
 /* Whether every host uses this directory, so that a recovery must merge into it. */
 bool restore_is_shared(const char *path);
+/* Whether the path is about this machine itself, or is kept by a program of the system. */
+bool restore_is_of_machine(const char *path);
 /* Whether the machine, cx or a program of the system writes this path by itself. */
 bool restore_is_of_system(const char *path);

@@ -14,7 +14,7 @@
 #include "repo/files/snapshot.h"
 #include "restore.h"
 
-enum { PAGE_SIZE_MIN = 512, RESTARTS_MAX = 100 };
+enum { RESTARTS_MAX = 100 };
 
 struct look {
     restore_job *job;
@@ -128,11 +128,6 @@ static json_t *find_holders(const struct look *look, const char *live, bool with
 
 /* ---- whether it is a database, and whether it differs */
 
-static bool has_size_of_database(int64_t size)
-{
-    return size > 0 && size % PAGE_SIZE_MIN == 0;
-}
-
 /* Asks the backup, too, since the live file may be damaged, empty or deleted. An encrypted database shows only by its journals. */
 static bool is_database(struct look *look, const struct file *file)
 {
@@ -144,7 +139,7 @@ static bool is_database(struct look *look, const struct file *file)
     if (is_here &&
         (cx_snapshot_is_database(AT_FDCWD, file->live) || cx_db_has_companions(file->live)))
         return true;
-    if (saved == NULL || !has_size_of_database(saved->size))
+    if (saved == NULL || !restore_has_size_of_database(saved->size))
         return false;
     if (file->place->inside == NULL)
         return restore_may_be_saved_database(look->job->backup, saved);
@@ -273,7 +268,8 @@ static bool judge_file(struct look *look, restore_place *place, const char *path
     CX_AUTO(cx_free) char *database_path = restore_database_of(path);
     CX_AUTO(free_file) struct file file = make_file(place, path, "");
     CX_AUTO(free_file) struct file database = make_file(place, database_path, "");
-    const bool with_journals = strcmp(database_path, path) != 0 || has_size_of_database(size);
+    const bool with_journals =
+        strcmp(database_path, path) != 0 || restore_has_size_of_database(size);
     CX_AUTO(cx_json_free) json_t *holders = find_holders(look, database.live, with_journals);
 
     if (json_object_size(holders) == 0 || restore_is_spared(look->job, path) ||

@@ -274,12 +274,24 @@ static bool lay_out_target(restore_job *job, cx_err *err)
     return restore_plan_merge(job, target, "", err);
 }
 
+/* A path that exists, here or in the backup, is no pattern. */
+static bool is_literal(const restore_job *job)
+{
+    const cx_content_index *index = &job->backup->index;
+    CX_AUTO(cx_free) char *live = cx_format("/%s", job->glob);
+
+    for (size_t i = 0; i < index->count; i++)
+        if (cx_source_is_below(index->entries[i].path, job->glob))
+            return true;
+    return cx_scope_is_path(&(cx_scope){.glob = job->glob}) || lstat(live, &(struct stat){0}) == 0;
+}
+
 static bool check_glob(const restore_job *job, cx_err *err)
 {
     const cx_content_index *index = &job->backup->index;
 
     for (size_t i = 0; job->glob != NULL && i < index->count; i++)
-        if (restore_is_named(job->glob, index->entries[i].path))
+        if (restore_asks_for(job, index->entries[i].path))
             return true;
     return job->glob == NULL || job->backup->lost != NULL ||
            cx_fail(err, CX_NOT_FOUND, "no path of backup %s matches %s", job->backup->manifest->id,
@@ -295,7 +307,8 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     if (!choose_components(job, names, err))
         return false;
     restore_add_gaps(job);
-    if (!check_glob(job, err))
+    job->is_literal = job->glob != NULL && is_literal(job);
+    if (!check_glob(job, err) || !restore_prepare_added(job, err))
         return false;
     if (job->recovery.is_active && !job->recovery.takes_any)
         return true;

@@ -300,6 +300,19 @@ static bool is_left_alone(const struct level *level, const char *name, const str
            restore_is_lost(level->job, path) || is_unchanged(level, name);
 }
 
+/* What --exact moves was judged before. It may have the name of a staged entry of another kind. */
+static bool is_newer(const struct level *level, const char *name, struct statx *info)
+{
+    const restore_job *job = level->job;
+    CX_AUTO(cx_free) char *path = path_of(level, name);
+    const bool is_chosen = job->glob != NULL ? json_object_get(job->added.sizes, path) != NULL &&
+                                                   !restore_is_spared(job, path)
+                                             : !has_entry(level->stage, name, &(struct stat){0});
+
+    return is_chosen && statx(level->live, name, AT_SYMLINK_NOFOLLOW, STATX_TYPE, info) == 0 &&
+           (job->glob != NULL || !is_left_alone(level, name, info));
+}
+
 /* A service must find its files as they were: a newer log of a database, or a broken configuration file, would undo the
  * restore. */
 static bool move_newer_files(struct level *level, cx_err *err)
@@ -316,9 +329,7 @@ static bool move_newer_files(struct level *level, cx_err *err)
         struct statx info;
         struct stat folder;
 
-        if (has_entry(level->stage, name, &folder) ||
-            statx(level->live, name, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &info) < 0 ||
-            is_left_alone(level, name, &info))
+        if (!is_newer(level, name, &info))
             continue;
         if (!S_ISDIR(info.stx_mode)) {
             if (!move_to_old(level, name, err))
@@ -336,11 +347,6 @@ static bool move_newer_files(struct level *level, cx_err *err)
         (void)unlinkat(level->live, name, AT_REMOVEDIR); /* unless something has stayed in it */
     }
     return true;
-}
-
-static bool moves_newer_files(const restore_job *job)
-{
-    return job->target == NULL && job->glob == NULL;
 }
 
 static bool visit_level(struct level *level, restore_visit *visit, void *arg, cx_err *err)
@@ -373,11 +379,27 @@ static bool visit_level(struct level *level, restore_visit *visit, void *arg, cx
     return true;
 }
 
+static bool visit_added(restore_job *job, restore_place *place, restore_visit *visit, void *arg,
+                        cx_err *err)
+{
+    const json_t *size;
+    const char *path, *below;
+    size_t at;
+
+    json_object_foreach (job->added.sizes, path, size)
+        if (restore_find_place(job, cx_manifest_files, path, &below, &at) == place &&
+            !visit(arg, place, path, err))
+            return false;
+    return true;
+}
+
 bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit, void *arg,
                          cx_err *err)
 {
-    if (place->merged_into == NULL || !moves_newer_files(job))
+    if (place->merged_into == NULL || (!restore_moves_newer_files(job) && !job->added.is_exact))
         return true;
+    if (job->glob != NULL)
+        return visit_added(job, place, visit, arg, err);
 
     CX_AUTO(cx_free) char *folder = restore_parent(place->path);
     CX_AUTO(close_level)
@@ -396,7 +418,8 @@ static bool merge_level(struct level *level, cx_err *err)
     CX_AUTO(cx_list_free) cx_list names = {0};
 
     if (!list_names(level, level->stage, &names, err) ||
-        (moves_newer_files(level->job) && !move_newer_files(level, err)))
+        ((restore_moves_newer_files(level->job) || level->job->added.is_exact) &&
+         !move_newer_files(level, err)))
         return false;
     for (size_t i = 0; i < names.count; i++) {
         const char *name = names.items[i];

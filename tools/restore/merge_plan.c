@@ -109,6 +109,12 @@ static bool plan_entry(struct plan *plan, const cx_content_entry *entry, const c
             plan->to_parent = way;
             break;
         }
+        if ((is_last && !is_folder) == S_ISDIR(info.stx_mode) &&
+            restore_may_displace(plan->job, live + 1, S_ISLNK(info.stx_mode))) {
+            way.is_missing = true;
+            plan->to_parent = way;
+            break;
+        }
         if (is_last && !is_folder) {
             if (S_ISDIR(info.stx_mode))
                 return refuse(live, "is a directory, and in the backup it is not", err);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "added_rules.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -68,6 +69,9 @@ void restore_job_close(restore_job *job)
     cx_list_free(&job->components);
     cx_list_free(&job->untouched);
     cx_map_close(&job->spared);
+    cx_json_free(&job->added.sizes);
+    cx_json_free(&job->added.spared);
+    restore_rules_close(&job->added.rules);
     restore_held_free(&job->held);
     restore_read_only_free(&job->read_only);
     cx_list_free(&job->databases);

@@ -2,7 +2,7 @@
  *
  * 1. Choose the backup (source.c). Nothing has changed.
  * 2. Lay out the places (layout.c). At most a description and the files that it names, which the host lacked, are installed.
- * 3. Lock, and compare with what is there (place.c, present.c). A lock file stays, and keeps nobody out.
+ * 3. Lock, and compare with what is there (place.c, present.c, added.c). A lock file stays, and keeps nobody out.
  * 4. Stage: fetch and check dumps and files (units.c, stage.c). Live data is untouched. The next run takes over or removes NAME.new-X.
  * 5. Stop the node or the service (service.c, units.c). What was stopped stays stopped, from here until step 7 has ended.
  * 6. Swap, one place after the other (swap.c), so some may be old and some new. An exchanged directory is whole; the next run renames
@@ -13,6 +13,7 @@
  * No files call each other in a circle; `make layers` checks that. Small questions that several steps ask belong in common.c. */
 #pragma once
 
+#include "added.h"
 #include "base/confined.h"
 #include "base/map.h"
 #include "base/progress.h"
@@ -105,15 +106,14 @@ char *restore_parent(const char *path);      /* its folder; caller owns */
 const char *restore_name(const char *path);  /* its name there */
 char *restore_without_last_slashes(const char *path); /* caller owns */
 char *restore_database_of(const char *path); /* without the ending of a journal; caller owns */
-/* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
- * that is NULL asks for all. */
-bool restore_is_named(const char *glob, const char *path);
+bool restore_has_size_of_database(int64_t size);
 
 typedef struct restore_job {
     const cx_config *config;
     restore_backup *backup;
     cx_list components; /* that are restored */
     const char *glob;   /* only these paths; NULL: all */
+    bool is_literal;    /* the glob is a path, whatever signs it has */
     cx_list untouched;  /* and nothing at or below these */
     cx_map *spared; /* nor these very paths, which stay as they are; NULL: the job spares none */
 
@@ -137,6 +137,7 @@ typedef struct restore_job {
     restore_recovery recovery;
     restore_present present;
     restore_read_only read_only;
+    restore_added added;
     restore_held held;
     restore_resume resume;
     restore_share share;
@@ -160,6 +161,11 @@ typedef struct restore_job {
 
 /* Whether the job asks for an entry, by its glob and its fate; and whether it may ask for fewer than all. */
 bool restore_wants(const restore_job *job, const char *path);
+bool restore_asks_for(const restore_job *job, const char *path); /* by its glob alone */
+bool restore_moves_newer_files(
+    const restore_job *job); /* it restores a whole service or component */
+/* Whether --exact moves an entry away that is of another kind than the backup's. */
+bool restore_may_displace(const restore_job *job, const char *path, bool is_link);
 bool restore_is_partial(const restore_job *job);
 bool restore_is_spared(const restore_job *job, const char *path);
 bool restore_is_of_node(const restore_job *job);  /* it replaces the node's own directories */
@@ -235,7 +241,7 @@ CX_MUST_CHECK bool restore_swap(restore_job *job, cx_err *err);
 CX_MUST_CHECK bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix,
                                       cx_err *err);
 /* Moves the stage's entries into place. Other files stay, except in a restore of a whole service or component: there they
- * join the replaced files, unless the description excludes them or they are mounted. */
+ * join the replaced files, unless the description excludes them or they are mounted. With --exact, those of job->added do. */
 CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);
 typedef bool restore_visit(void *arg, restore_place *place, const char *path, cx_err *err);
 /* If that merge moves newer files away: visits each file that it would move or replace, by its path in the backup. */
@@ -262,6 +268,8 @@ void restore_list_left_out_of_host(restore_job *job, json_t *left_out);
 void restore_find_untouched(restore_job *job, json_t *left_out);
 /* Whether a directory with a file of this name belongs to a database server. */
 bool restore_marks_database_folder(const char *name);
+/* Whether the path, as in a backup, is the directory or the file of a database server that runs. */
+bool restore_is_of_running_database(const char *path);
 void restore_add_left_out(json_t *left_out, const char *kind, const char *name, const char *reason);
 /* Adds a path that the user expects back, with the "command" that helps. These come first, and make the exit status 1. */
 void restore_add_lack(json_t *left_out, const char *path, const char *reason, const char *command);

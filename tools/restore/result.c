@@ -158,17 +158,16 @@ static void remark_on_path(const cx_run *run, const restore_job *job, const json
     const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, job->glob);
     CX_AUTO(cx_free) char *path = cx_format("/%s", job->glob), *real = realpath(path, NULL);
 
-    if (job->glob[0] == '*')
+    if (job->glob[0] == '*' && !job->is_literal)
         cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
     if (entry != NULL && entry->kind == CX_TAR_LINK && real != NULL)
         cx_remark(run, "%s is only a link; for what it leads to, restore %s", path, real);
     else if (job->present.fetched_bytes == 0 &&
              count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
-             restore_count_lacks(left_out) == 0 && job->backup->lost == NULL)
+             restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
+             json_object_size(job->added.sizes) + job->added.spared_count == 0)
         cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "
                        "for --at with sudo caxton backup find");
-    else if (entry != NULL && entry->kind == CX_TAR_FOLDER && run->table)
-        cx_remark(run, "files that were added since the backup stay");
 }
 
 /* The result has the time of the newest backup. Another may be far older, such as that of a service whose backups fail. */
@@ -212,6 +211,7 @@ void restore_remark_result(const cx_run *run, const restore_job *job, const json
         cx_remark(run, "%s overrides the cluster's settings; remove it to use them",
                   json_string_value(item));
     remark_on_purpose(run, left_out);
+    restore_remark_added(run, job);
     if (job->backup->view.is_of_host && job->glob != NULL && restore_is_in_place(job))
         remark_on_path(run, job, left_out);
     remark_older_parts(run, &job->backup->view);

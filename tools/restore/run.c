@@ -20,6 +20,7 @@ struct run_options {
     bool discard_old;
     bool with_rights;
     bool partial;
+    bool exact;
     const char *service;
     const char *database, *database_as, *database_stream;
     const char *recovery;
@@ -47,6 +48,9 @@ static const cx_option options[] = {
     {"path", CX_TEXT(struct run_options, source.path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory, from all backups of the "
      "host; without --target they go back in their place; everything else stays as it is"},
+    {"exact", CX_FLAG(struct run_options, exact), NULL, NULL,
+     "with --path: move the files that were added since the backup into the kept copy, which is in "
+     "no backup"},
     RESTORE_SERVICE_OPTIONS(struct run_options, services),
     {"discard-old", CX_FLAG(struct run_options, discard_old), NULL, NULL,
      "if the restore succeeds, remove the old data that this and earlier restores replaced"},
@@ -145,6 +149,9 @@ static bool compare_places(const cx_run *run, restore_job *job, cx_err *err)
         return false;
     if (job->progress.done > 0)
         cx_progress_end(&job->progress, cx_now_ms());
+    if (!restore_find_added(job, err))
+        return false;
+    restore_announce_added(run, job);
     return true;
 }
 
@@ -236,6 +243,9 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         run->arg_count > 0 || option->service != NULL || option->source.name != NULL;
     bool has_files;
 
+    job->added.is_exact = option->exact;
+    if (option->exact && path != NULL && path[0] == '/' && !restore_check_exact_path(path, err))
+        return false;
     if (path != NULL && path[0] != '\0' && glob == NULL &&
         (option->target == NULL || (!is_named && cx_is_same_file(option->target, "/"))))
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
@@ -439,6 +449,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "restart", restore_list_restarts(&job.held));
     if (job.glob != NULL && restore_is_in_place(&job))
         json_object_set_new(document, "replaced", restore_tell_replaced(&job, &replaced));
+    restore_tell_added(&job, document);
     restore_tell_lost(run, &backup, document);
     if (job.recovery.is_active)
         json_object_set(document, "recovery", job.recovery.fates);
@@ -448,7 +459,8 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
         json_object_update_new(document,
                                json_pack("{s:o, s:o}", "database", cx_json_text(job.database.name),
                                          "database_as", cx_json_text(job.database.copy_name)));
-    run->answer_no = job.damaged.total > 0 || restore_count_lacks(left_out) > 0;
+    run->answer_no = job.damaged.total > 0 || (job.added.is_exact && job.added.is_incomplete) ||
+                     restore_count_lacks(left_out) > 0;
     if (run->dry_run) {
         json_object_set_new(document, "changed", json_false());
         json_object_set_new(document, "verified", json_false());

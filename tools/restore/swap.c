@@ -113,7 +113,9 @@ static bool swap_place(const restore_job *job, restore_place *place, cx_err *err
 /* The data comes last, so that everything that the node needs to read it is already in place. */
 bool restore_swap(restore_job *job, cx_err *err)
 {
-    if (!restore_recheck_present(job, err) || !restore_spare_held(job, err))
+    /* The application has run since the added files were counted. */
+    if (!restore_recheck_present(job, err) ||
+        (job->added.is_exact && !restore_find_added(job, err)) || !restore_spare_held(job, err))
         return false;
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];

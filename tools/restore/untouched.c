@@ -99,7 +99,7 @@ static void find_databases(restore_job *job, cx_list *databases)
             look_at_folder(job, folder, name, databases);
         }
         /* A pattern does not spell the directories on its way. */
-        if (index->entries[i].kind == CX_TAR_FOLDER && !restore_is_named(job->glob, path))
+        if (index->entries[i].kind == CX_TAR_FOLDER && !restore_asks_for(job, path))
             look_at_folder(job, path, "", databases);
     }
 }
@@ -111,7 +111,7 @@ static bool is_asked_for(const restore_job *job, const char *folder)
 
     for (size_t i = 0; i < index->count; i++)
         if (cx_source_is_below(index->entries[i].path, folder) &&
-            restore_is_named(job->glob, index->entries[i].path))
+            restore_asks_for(job, index->entries[i].path))
             return true;
     return false;
 }
@@ -152,6 +152,21 @@ bool restore_marks_database_folder(const char *name)
     const struct marker *marker = find_marker(name);
 
     return marker != NULL && !marker->is_alone;
+}
+
+bool restore_is_of_running_database(const char *path)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path), *parent = restore_parent(live);
+
+    for (size_t i = 0; i < CX_COUNT(markers); i++) {
+        const char *folder = markers[i].is_alone ? parent : live;
+        CX_AUTO(cx_free) char *file = cx_path_join(folder, markers[i].name);
+
+        if ((markers[i].is_alone ? strcmp(file, live) == 0 : cx_exists(file)) &&
+            (is_locked(file) || is_used_by_server(folder)))
+            return true;
+    }
+    return false;
 }
 
 void restore_find_untouched(restore_job *job, json_t *left_out)
