@@ -23,6 +23,7 @@ function begin_database(name) {
     name = unquote(name)
     gsub(/'/, "''", name)
     print "INSERT INTO public.loaded VALUES ('" temporary "', '" name "');" > (scratch "/loaded.sql")
+    fflush(scratch "/loaded.sql") # a failure of the client kills this program
 }
 
 function connect(line,    own) {

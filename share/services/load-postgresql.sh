@@ -8,6 +8,8 @@
 set -eu
 
 here=$(dirname "$(readlink -f "$0")")
+# shellcheck source=share/services/search-path.sh
+. "$here/search-path.sh"
 scratch=$(mktemp -d)
 prefix=cx_load_$(od -An -N4 -tx1 /dev/urandom | tr -d ' ')_
 work=${prefix}work # the session can't be in a database that gets another name
@@ -59,14 +61,28 @@ read_dump() {
     printf '\n%s\n' "-- end of $prefix"
 }
 
+# Says why the client has failed. The database that it was loading is the newest one.
+fail_load() {
+    status=$?
+    cat "$scratch/errors" >&2
+    sql "$work" --command 'CREATE TABLE public.loaded (temporary name, name name)' </dev/null
+    sql "$work" <"$scratch/loaded.sql"
+    newest='FROM public.loaded JOIN pg_database ON datname = temporary ORDER BY oid DESC LIMIT 1'
+    name=$(sql "$work" --command "SELECT name $newest" </dev/null)
+    [ -z "${CX_ONLY_NEW-}" ] || name=""
+    explain_search_path "$(cat "$scratch/errors")" "$(sql "$work" --command "SELECT temporary $newest" </dev/null)" "$name" >&2
+    exit "$status"
+}
+
 load_databases() {
     sql "$home" --command "CREATE DATABASE $work TEMPLATE template0" </dev/null
     sql "$work" --record-separator "$(printf '\001')" >"$scratch/existing" <<'SQL'
 SELECT 'ROLE ' || rolname FROM pg_roles UNION ALL SELECT 'TABLESPACE ' || spcname FROM pg_tablespace UNION ALL SELECT '';
 SQL
     version=$(sql "$work" --command 'SHOW server_version_num' </dev/null)
-    read_dump | LC_ALL=C awk -v mode="$mode" -v version="$version" -v prefix="$prefix" -v scratch="$scratch" \
-        -f "$here/postgresql-dump.awk" -f "$here/load-postgresql.awk" | sql "$work" --output /dev/null
+    read_dump | choose_search_path | LC_ALL=C awk -v mode="$mode" -v version="$version" -v prefix="$prefix" -v scratch="$scratch" \
+        -f "$here/postgresql-dump.awk" -f "$here/load-postgresql.awk" |
+        sql "$work" --output /dev/null --set VERBOSITY=verbose 2>"$scratch/errors" || fail_load
     [ -e "$scratch/complete" ] || {
         echo "The dump is not complete, or not one of pg_dumpall or of pg_dump -Fc." >&2
         return 65

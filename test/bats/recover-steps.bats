@@ -136,3 +136,20 @@ list_unlisted_names() {
     sed -i '0,/awaits-disk/s//awaits-disc/' libexec/lib/recover/host.bash
     assert_equal "$(list_unlisted_names)" awaits-disc
 }
+
+@test "search_path: a recovery and a move offer their own command with the option, pass it on, and a move remembers it" {
+    local stand_ins='
+        release_service() { :; }
+        cx-restore() {
+            [[ $* != *--with-search-path* ]] || return 0
+            echo "{\"error\": {\"message\": \"f needs it\", \"hint\": \"load it anyway: sudo caxton restore\"}}" >&2
+            return 69
+        }
+        recover_line="sudo caxton again" CX_CONFIG=none preparation=preparation'
+    run -0 inside recover <<<"$stand_ins"'
+        restore_service_streams db || lack_service db
+        cat "$scratch/missing"'
+    assert_json '[.reason, .command]' '["f needs it","sudo caxton again --with-search-path"]'
+    inside move <<<"$stand_ins"'; parse_options --with-search-path; recall_options; echo "$keys_of_move" >preparation'
+    inside move <<<"$stand_ins"'; recall_options; restore_service_streams db'
+}

@@ -117,9 +117,7 @@ server_state() {
 @test "cx-restore --database: one database comes back alone, or under another name; rows, roles and all others stay" {
     local odd="it's a \"DATABASE\" \\ too" shop
     make_host
-    jq -n --arg user "$(id -un)" --arg dump "$DUMP" --arg load "$CX_ROOT/share/services/load-postgresql" --arg host "$PGHOST" '{user: $user,
-        backup: {streams: {"all.sql": {save: ["cat", $dump], load: ["env", "PGHOST=\($host)", "PGUSER=postgres", $load], unit: []}}}}' >etc/services/store.yaml
-    cx-backup create --quiet --service store --repo "$repo" >/dev/null
+    describe_dump "$DUMP"
     shop=$(dump_of <(pg_dump shop))
     sql shop -c 'DROP TABLE notes'
     sql "$odd" -c 'CREATE TABLE newer AS SELECT 1'
@@ -156,9 +154,7 @@ COMMENT ON SUBSCRIPTION feed IS 'news';
 SQL
     pg_dumpall --clean --if-exists >all.sql
     sql linked -c 'ALTER SUBSCRIPTION feed SET (slot_name = NONE)' -c 'DROP SUBSCRIPTION feed'
-    jq -n --arg user "$(id -un)" --arg dump "$PWD/all.sql" --arg load "$CX_ROOT/share/services/load-postgresql" --arg host "$PGHOST" '{user: $user,
-        backup: {streams: {"all.sql": {save: ["cat", $dump], load: ["env", "PGHOST=\($host)", "PGUSER=postgres", $load], unit: []}}}}' >etc/services/store.yaml
-    cx-backup create --quiet --service store --repo "$repo"
+    describe_dump "$PWD/all.sql"
 
     run -0 cx-restore run --repo "$repo" --database linked --as copy
     assert_output --partial 'subscription feed, user mapping for app'
@@ -171,6 +167,85 @@ SQL
 drill_dump() {
     cp -RT "$CX_ROOT/share/services" "$PGHOST/services"
     as_owner env -C "$PGHOST" timeout 120 services/drill-postgresql
+}
+
+# describe_dump FILE: backs that dump up as the service `store`.
+describe_dump() {
+    jq -n --arg user "$(id -un)" --arg dump "$1" --arg load "$CX_ROOT/share/services/load-postgresql" --arg host "$PGHOST" '{user: $user,
+        backup: {streams: {"all.sql": {save: ["cat", $dump], load: ["env", "PGHOST=\($host)", "PGUSER=postgres", $load], unit: []}}}}' >etc/services/store.yaml
+    cx-backup create --quiet --service store --repo "$repo" >/dev/null
+}
+
+# The schema `early` has a function of the same name, which the database's path does not reach.
+make_database_with_path() {
+    sql postgres -v "name=$1" <<<'CREATE DATABASE :"name"; ALTER DATABASE :"name" SET search_path = public, "Lib"'
+    sql "$1" <<'SQL'
+CREATE SCHEMA early;
+CREATE SCHEMA "Lib";
+CREATE EXTENSION unaccent SCHEMA "Lib";
+CREATE FUNCTION early.unaccent(text) RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT 'wrong' $$;
+CREATE FUNCTION "slug'; $(x)"(v text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN lower(unaccent(v)); END $$;
+CREATE TABLE products (name text, slug text GENERATED ALWAYS AS ("slug'; $(x)"(name)) STORED);
+INSERT INTO products VALUES ('Café');
+SQL
+}
+
+@test "search_path: a dump that needs it fails with the function, a fix that works, and a command that loads it" {
+    local name="it's \$(mine)" command fix
+    make_host
+    make_database_with_path "$name"
+    "$CX_ROOT/share/services/save-postgresql" "$name" >all.sql
+    describe_dump "$PWD/all.sql"
+    sql "$name" -c 'DELETE FROM products'
+
+    CX_WITH_SEARCH_PATH=1 run -69 --separate-stderr cx-restore run --repo "$repo" --database "$name" --discard-old --json
+    command=$(tail -n 1 <<<"$stderr" | jq -r '.error.hint | ltrimstr("load it anyway: sudo caxton restore")')
+    fix=$(tail -n 1 <<<"$stderr" | jq -r '.error.message | select(contains("superuser")) | match("ALTER FUNCTION .*;").string')
+    bash -c "cx-restore run $command"
+    assert_equal "$(sql "$name" -c 'SELECT slug FROM products')" cafe
+
+    run -1 --separate-stderr cx-restore drill --repo "$repo" --name store --no-start --json
+    output=$(jq -r '.steps[-1].detail' <<<"$output")
+    assert_output --partial "$fix"
+    assert_output --partial 'sudo caxton restore --with-search-path --service store'
+    cx-restore drill --repo "$repo" --name store --no-start --with-search-path
+    sql "$name" -c "$fix"
+    pg_dump -Fc "$name" | drill_dump
+    assert_equal "$(sql "$name" -c "INSERT INTO products VALUES ('Été') RETURNING slug")" ete
+    dropdb "$name"
+}
+
+@test "search_path: checks, indexes and materialized views load with it, also if only the application's sessions have set it" {
+    local use
+    for use in 'ALTER TABLE words ADD CHECK (is_known(word))' 'CREATE INDEX ON words (is_known(word))' \
+        'CREATE MATERIALIZED VIEW known AS SELECT is_known(word) FROM words'; do
+        createdb uses
+        sql uses <<<"CREATE SCHEMA lib; SET search_path = public, lib; CREATE TABLE lib.list AS SELECT 'a' AS word; CREATE TABLE words AS TABLE list;
+            CREATE FUNCTION is_known(text) RETURNS boolean LANGUAGE sql IMMUTABLE AS 'SELECT \$1 IN (TABLE list)'; $use"
+        pg_dump -Fc uses >"$BATS_TEST_TMPDIR/uses.dump"
+        dropdb uses
+        run ! load_dump <"$BATS_TEST_TMPDIR/uses.dump"
+        assert_output --partial 'ALTER FUNCTION public.is_known(text) SET search_path = public, lib;'
+        CX_WITH_SEARCH_PATH=1 load_dump <"$BATS_TEST_TMPDIR/uses.dump"
+        dropdb uses
+    done
+}
+
+@test "search_path: the load in a container names the function, and takes the choice" {
+    local name="it's"
+    make_database_with_path "$name"
+    pg_dump --create --clean --if-exists "$name" >"$BATS_TEST_TMPDIR/all.sql"
+    # shellcheck disable=SC2016 # expanded there
+    run_in_container() {
+        bash -c 'set -euo pipefail; self=$CX_ROOT/share/services/compose; source "$self.d/database.bash"; kind=postgresql
+            inside() { PGOPTIONS="-c search_path=pg_catalog" psql -XqtA --set ON_ERROR_STOP=1 --dbname postgres "${@:2}"; }
+            run_dump' <"$BATS_TEST_TMPDIR/all.sql"
+    }
+    run -1 run_in_container
+    assert_line --regexp "^search_path: .* in the database \"it's\" .*ALTER FUNCTION"
+    CX_WITH_SEARCH_PATH=1 run_in_container
+    assert_equal "$(sql "$name" -c 'SELECT slug FROM products')" cafe
+    dropdb "$name"
 }
 
 @test "drill-postgresql: a dump that is whole but does not load fails, and the live server is not touched" {

@@ -30,6 +30,7 @@
 #include "repo/files/exclude.h"
 #include "repo/read/extract.h"
 #include "resume.h"
+#include "search_path.h"
 
 extern const cx_command restore_plan, restore_run, restore_verify, restore_drill;
 
@@ -129,6 +130,7 @@ typedef struct restore_job {
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
     bool gives_rights;
     bool discards_old;
+    bool uses_search_path;
     bool keeps_existing; /* a merge only adds the files that are missing */
     /* With a glob: of a file whose name is not wanted, the wanted hard link that gets its content. */
     cx_map *stand_ins;

@@ -18,7 +18,7 @@ struct run_options {
     cx_list components;
     const char *progress;
     bool discard_old;
-    bool with_rights;
+    bool with_rights, with_search_path;
     bool partial;
     bool exact;
     const char *service;
@@ -62,6 +62,8 @@ static const cx_option options[] = {
      "devices, and root's links in directories of others. Use it only if nobody but root could "
      "make the backup. It is the default for a backup that this host has signed with today's "
      "sign.key, if only root can read that and --trusted-key is not given"},
+    {"with-search-path", CX_FLAG(struct run_options, with_search_path), NULL, NULL,
+     RESTORE_SEARCH_PATH_HELP},
     {"recovery", CX_TEXT(struct run_options, recovery), "FILE", NULL,
      "for caxton recover: its plan, by which a new host keeps its own disks, network and login"},
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "auto",
@@ -282,6 +284,7 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         restore_find_untouched(job, left_out);
     job->gives_rights = has_files && (option->with_rights || job->backup->has_true_rights);
     job->discards_old = option->discard_old;
+    job->uses_search_path = option->with_search_path;
     job->resume.takes_default =
         run->arg_count == 0 && !option->source.latest && option->source.at == NULL;
     if (job->database.is_chosen &&

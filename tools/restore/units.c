@@ -40,6 +40,18 @@ const char *restore_last_words(const cx_buffer *errors)
            (errors->size > LAST_WORDS_MAX ? errors->size - LAST_WORDS_MAX : 0);
 }
 
+/* A command that is cut off could restore more than was meant. */
+static bool offer_search_path(const cx_run *run, cx_err *err)
+{
+    static const char start[] = "load it anyway: ";
+    CX_AUTO(cx_free) char *command = restore_repeat_with_search_path();
+
+    if (sizeof start + strlen(command) <= sizeof err->hint)
+        return cx_hint(err, "%s%s", start, command);
+    cx_remark(run, "%s%s", start, command);
+    return cx_hint(err, "%sadd --with-search-path to this command", start);
+}
+
 /* progress (may be NULL) is erased before the command's notes are shown. */
 static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char *what,
                         cx_progress *progress, cx_err *err)
@@ -55,6 +67,8 @@ static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char 
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "%s: no end after %lld s", what,
                        (long long)spec->timeout_ms / 1000);
+    if (result.status != 0 && restore_lacks_search_path(&result.errors, CX_UNAVAILABLE, err))
+        return offer_search_path(run, err) || cx_wrap(err, "%s", what);
     return result.status == 0 ||
            cx_fail(err, CX_UNAVAILABLE, "%s: exit status %d: %.300s", what, result.status,
                    result.errors.size > 0 ? (const char *)result.errors.data : "it says nothing");
@@ -301,6 +315,7 @@ static bool run_load(struct load *load, cx_err *err)
     cx_list_take(&env, cx_format("CX_STREAM=%s", load->name));
     cx_list_add(&env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
     cx_list_add(&env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
+    restore_pass_search_path(job->uses_search_path, &env);
     /* `own`: what earlier restores have kept of other databases stays. */
     cx_list_add(&env, !job->discards_old || job->backup->lost != NULL ? "CX_DISCARD_OLD"
                       : job->database.is_chosen                       ? "CX_DISCARD_OLD=own"
@@ -363,6 +378,11 @@ static bool fail_stopped(struct order *order, cx_err *err)
     if (order->is_started && !stop_service(order, false, &failure)) {
         cx_remark(order->run, "the service runs without its data: %s", failure.message);
         is_stopped = false;
+    }
+    if (err->hint[0] != '\0') {
+        if (is_stopped)
+            cx_remark(order->run, "the service stays stopped until its dump is loaded");
+        return false;
     }
     return cx_hint(
         err, "%s%scx-restore run --target DIR brings the stream back as a file",

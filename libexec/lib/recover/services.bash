@@ -149,7 +149,9 @@ has_component() {
 }
 
 restore_service_streams() {
-    release_service "$1" && restore_chosen --service "$1" --component streams
+    local path=()
+    if ${option[with_search_path]}; then path=(--with-search-path); fi
+    release_service "$1" && restore_chosen --service "$1" --component streams "${path[@]}"
 }
 
 # restore_part NAME files|streams: restores one component, if the backup has it. Sets is_failed. With the streams

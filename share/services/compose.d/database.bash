@@ -129,6 +129,30 @@ read_postgresql_header() {
     wait_for_server
 }
 
+# with_search_path FUNCTION [ARGUMENT…]: runs one of search-path.sh, with the container's client.
+with_search_path() (
+    here=${self%/*}
+    # shellcheck disable=SC2317,SC2329 # that file calls it
+    sql() { inside sql --dbname "$@"; }
+    # shellcheck source=/dev/null
+    source "$here/search-path.sh"
+    "$@"
+)
+
+# Runs stdin. If PostgreSQL fails, the database that it was loading is the newest one.
+run_dump() {
+    local errors name quoted
+    if [[ $kind != postgresql ]]; then
+        limit=24h inside sql >/dev/null
+    elif ! errors=$(with_search_path choose_search_path | limit=24h inside sql --set VERBOSITY=verbose 2>&1 >/dev/null); then
+        echo "$errors" >&2
+        name=$(inside sql <<<'SELECT datname FROM pg_database ORDER BY oid DESC LIMIT 1')
+        quoted=${name//\\/\\\\} quoted=${quoted//\'/\\\'}
+        with_search_path explain_search_path "$errors" "dbname='$quoted'" "$name" >&2
+        return 1
+    fi
+}
+
 # Starts the container, and loads stdin. The clients accept a dump that ends too early, so sed looks for its last line.
 load_dump() {
     local header="" mark
@@ -143,7 +167,7 @@ load_dump() {
         return
     fi
     mark=$({ { printf %s "$header" && cat; } | LC_ALL=C sed '/^-- [A-Za-z]* database cluster dump complete$/w /dev/fd/3' |
-        limit=24h inside sql >/dev/null; } 3>&1) || fail "the dump of $service does not load" 65
+        run_dump; } 3>&1) || fail "the dump of $service does not load" 65
     [[ -n $mark ]] || fail "the dump of $service is not complete" 65
 }
 

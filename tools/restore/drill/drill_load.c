@@ -155,7 +155,7 @@ static bool watch_room(void *folder, cx_bytes output, cx_err *err)
     return drill_check_room(folder, 0, err);
 }
 
-static drill_outcome run_command(const cx_proc_spec *spec, const char *name, char **summary,
+static drill_outcome run_command(const cx_proc_spec *spec, const drill_dump *dump, char **summary,
                                  cx_err *err)
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
@@ -168,11 +168,15 @@ static drill_outcome run_command(const cx_proc_spec *spec, const char *name, cha
     }
     if (result.status == 0)
         return DRILL_LOADED;
-    cx_fail(err, CX_CORRUPT, "exit status %d: %s", result.status,
-            restore_last_words(&result.errors));
+    if (restore_lacks_search_path(&result.errors, CX_CORRUPT, err))
+        cx_hint(err, "load it anyway: sudo caxton restore --with-search-path --service %s",
+                cx_json_text_or_empty(dump->service, "service"));
+    else
+        cx_fail(err, CX_CORRUPT, "exit status %d: %s", result.status,
+                restore_last_words(&result.errors));
     if (result.status == STATUS_CANNOT_TRY)
         return DRILL_NOT_TRIED;
-    *summary = cx_format("%s: exit status %d", name, result.status);
+    *summary = cx_format("%s: exit status %d", dump->name, result.status);
     return DRILL_FAILED;
 }
 
@@ -188,6 +192,7 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
     CX_AUTO(cx_fd_close) int fd = -1;
 
     cx_list_take(&env, cx_format("CX_STREAM=%s", dump->name));
+    restore_pass_search_path(dump->uses_search_path, &env);
     if (!cx_service_command_as(dump->service, words, dump->node_id, user, &command, &env, err) ||
         !make_folders(tmp.path, work, user, err) || !open_dump(dump, user, &fd, err) ||
         (!is_sandboxed && !drill_open_scratch(dump->scratch, user, err)))
@@ -212,7 +217,7 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
                                        .output_max = ERRORS_MAX,
                                        .take = watch_room,
                                        .arg = tmp.path},
-                       dump->name, summary, err);
+                       dump, summary, err);
 }
 
 drill_outcome drill_load(const drill_dump *dump, char **summary, cx_err *err)
