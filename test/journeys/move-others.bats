@@ -44,7 +44,7 @@ count_relayed() {
 
 # list_prepared: what the services of a trial would change, and what its copy would leave.
 list_prepared() {
-    on node-2 find /var/spool/postfix/{deferred,active,incoming} /srv/worker /var/lib/postgresql/*/main/global/pg_control -type f -exec md5sum {} + | sort
+    on node-2 find /var/spool/postfix/{deferred,active,incoming} /srv/worker /var/lib/postgresql/17/main/global/pg_control -type f -exec md5sum {} + | sort
     on node-2 find /var/lib/caxton-rehearsal/copy /etc/systemd/system/caxton-rehearsal* /etc/caxton/config.yaml* /dev/shm/cx-* -prune 2>/dev/null || true
 }
 
