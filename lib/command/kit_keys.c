@@ -6,49 +6,9 @@
 
 #include "base/io.h"
 #include "base/secret.h"
-#include "repo/files/tar.h"
 #include "seal/age_armor.h"
 
 enum { ADDED_LINE_ENDS_MAX = 4 }; /* bytes; each costs a try of the passphrase */
-
-static void wipe_buffer(cx_buffer *secret)
-{
-    if (secret->data != NULL)
-        explicit_bzero(secret->data, secret->capacity);
-    cx_buffer_free(secret);
-}
-
-static bool give_once(void *arg, cx_bytes *piece, cx_err *err)
-{
-    cx_bytes *rest = arg;
-
-    (void)err;
-    *piece = *rest;
-    *rest = (cx_bytes){0};
-    return true;
-}
-
-static bool extract_identities(cx_bytes stream, cx_buffer *text, cx_err *err)
-{
-    CX_AUTO(cx_tar_close) cx_tar_reader *tar = cx_tar_open(give_once, &stream);
-    cx_tar_entry entry;
-    cx_bytes piece;
-    bool found = false;
-
-    do {
-        if (!cx_tar_next(tar, &entry, &found, err))
-            return false;
-        if (!found)
-            return cx_fail(err, CX_CORRUPT, "the kit has no identity.txt");
-    } while (entry.kind != CX_TAR_FILE || strcmp(entry.path, "identity.txt") != 0);
-    cx_buffer_add_text(text, "\n");
-    do {
-        if (!cx_tar_content(tar, &piece, err))
-            return false;
-        cx_buffer_add(text, piece.data, piece.size);
-    } while (piece.size > 0);
-    return true;
-}
 
 /* ---- the passphrase */
 
@@ -148,7 +108,7 @@ bool cx_kit_is_utf8_text(const char *text)
 
 bool cx_kit_read_passphrase(const char *path, char **passphrase, char **untrimmed, cx_err *err)
 {
-    CX_AUTO(wipe_buffer) cx_buffer text = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer text = {0};
 
     if (path == NULL)
         return ask_passphrase(passphrase, err);
@@ -199,21 +159,26 @@ bool cx_kit_unseal(const char *path, const char *passphrase, const char *untrimm
 }
 
 bool cx_kit_read_identities(const cx_kit_options *kit, const char *identity_file,
-                            cx_age_identities **identities, cx_err *err)
+                            cx_kit_content *content, cx_age_identities **identities, cx_err *err)
 {
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
     CX_AUTO(cx_free_secret) char *untrimmed = NULL;
-    CX_AUTO(wipe_buffer) cx_buffer stream = {0};
-    CX_AUTO(wipe_buffer) cx_buffer text = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer text = {0};
 
     if (kit->path == NULL && kit->passphrase_file != NULL)
         return cx_fail(err, CX_USAGE, "--passphrase-file needs --kit");
     if (kit->path == NULL)
         return identity_file == NULL || cx_age_read_identities(identity_file, identities, err);
-    return (identity_file == NULL || cx_read_secret_file(identity_file, CX_KIT_MAX, &text, err)) &&
-           cx_kit_read_passphrase(kit->passphrase_file, &passphrase, &untrimmed, err) &&
-           cx_kit_unseal(kit->path, passphrase, untrimmed, &stream, err) &&
-           (extract_identities(cx_buffer_bytes(&stream), &text, err) ||
-            cx_wrap(err, "%s", kit->path)) &&
-           cx_age_parse_identities(cx_buffer_bytes(&text), kit->path, identities, err);
+    if ((identity_file != NULL && !cx_read_secret_file(identity_file, CX_KIT_MAX, &text, err)) ||
+        !cx_kit_read_passphrase(kit->passphrase_file, &passphrase, &untrimmed, err) ||
+        !cx_kit_read(kit->path, passphrase, untrimmed, content, err))
+        return false;
+
+    const cx_kit_file *file = cx_kit_find(content, CX_KIT_IDENTITY);
+
+    if (file == NULL)
+        return cx_fail(err, CX_CORRUPT, "%s: the kit has no " CX_KIT_IDENTITY, kit->path);
+    cx_buffer_add_text(&text, "\n");
+    cx_buffer_add(&text, file->content.data, file->content.size);
+    return cx_age_parse_identities(cx_buffer_bytes(&text), kit->path, identities, err);
 }

@@ -2,21 +2,21 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "command/kit_content.h"
 #include "repo/read/content.h"
-
-enum { CX_KIT_MAX = 64 * 1024 * 1024 };
 
 typedef struct cx_kit_options {
     const char *path;
     const char *passphrase_file;
 } cx_kit_options;
 
-#define CX_KIT_OPTIONS(type, field)                                                             \
-    {"kit", CX_TEXT(type, field.path), "FILE", NULL,                                            \
-     "recovery kit that opens the backups, such as those from before this host was recovered"}, \
-    {                                                                                           \
-        "passphrase-file", CX_TEXT(type, field.passphrase_file), "FILE", NULL,                  \
-            "file with the kit's passphrase; default: ask on the terminal"                      \
+#define CX_KIT_OPTIONS(type, field)                                                                \
+    {"kit", CX_TEXT(type, field.path), "FILE", NULL,                                               \
+     "recovery kit that opens the backups, such as those from before this host was recovered; on " \
+     "another machine it also names the storage"},                                                 \
+    {                                                                                              \
+        "passphrase-file", CX_TEXT(type, field.passphrase_file), "FILE", NULL,                     \
+            "file with the kit's passphrase; default: ask on the terminal"                         \
     }
 
 /* Whether it can be typed on a terminal with UTF-8. */
@@ -31,6 +31,7 @@ CX_MUST_CHECK bool cx_kit_read_passphrase(const char *path, char **passphrase, c
 CX_MUST_CHECK bool cx_kit_unseal(const char *path, const char *passphrase, const char *untrimmed,
                                  cx_buffer *stream, cx_err *err);
 /* Reads the identities of the kit, if the options name one, and those of identity_file (may be NULL). Without either,
- * *identities stays NULL. */
+ * *identities stays NULL. `content` gets the kit's files. */
 CX_MUST_CHECK bool cx_kit_read_identities(const cx_kit_options *kit, const char *identity_file,
-                                          cx_age_identities **identities, cx_err *err);
+                                          cx_kit_content *content, cx_age_identities **identities,
+                                          cx_err *err);

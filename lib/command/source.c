@@ -22,7 +22,7 @@ static bool read_identity(const char *folder, cx_source_need need, cx_source *so
     bool uses_own = source->options.kit.path != NULL ? access(own, R_OK) == 0 : cx_exists(own);
 
     if (!cx_kit_read_identities(&source->options.kit, given == NULL && uses_own ? own : given,
-                                &source->identities, err))
+                                &source->kit.content, &source->identities, err))
         return false;
     cx_kit_note_given(source->run, source->options.kit.path, source->options.kit.passphrase_file);
     if (source->identities != NULL || need == CX_SOURCE_ANY)
@@ -33,12 +33,57 @@ static bool read_identity(const char *folder, cx_source_need need, cx_source *so
         geteuid() != 0 ? "only root opens the backups of a host: run this with sudo, or " : "");
 }
 
+static void give_up_place(const cx_source *source, cx_source_place *place, const cx_err *why)
+{
+    place->failure = *why;
+    if (source->count > 1 && why->code != CX_INTERRUPTED)
+        cx_remark(source->run, "a storage location is skipped: %s", why->message);
+}
+
+/* Tells whether a look needs the kit's word on the signers: the host's own key is none for these backups. */
+static bool needs_keys_of_kit(const cx_source *source, bool has_own_key, cx_source_need need)
+{
+    if (!source->options.is_look || source->options.trusted_key != NULL ||
+        !cx_json_has_text(source->kit.content.inventory, "cluster", source->repo->cluster))
+        return false;
+    if (source->kit.is_alone)
+        return true;
+    return has_own_key ? source->config->path[0] != '\0' && !cx_source_is_own(source)
+                       : need == CX_SOURCE_TRUST;
+}
+
+/* own_key (may be NULL) counts too: nodes may share a key. */
+static bool trust_kit(cx_source *source, const cx_minisign_public *own_key, cx_err *err)
+{
+    for (size_t i = source->count; i-- > 0;) {
+        cx_source_place *place = &source->places[i];
+        cx_minisign_public key;
+
+        if (own_key != NULL)
+            cx_earlier_keys_add(&place->repo->earlier_keys,
+                                &(cx_earlier_key){.key = *own_key, .replaced_ms = INT64_MAX});
+        if (!cx_kit_trust(&source->kit, place->repo, &key, err)) {
+            give_up_place(source, place, err);
+            continue;
+        }
+        source->key = key;
+        source->repo = place->repo;
+        source->is_trusted = source->trusts_kit = true;
+    }
+    return source->trusts_kit;
+}
+
 static bool read_trusted_key(const char *folder, cx_source_need need, cx_source *source,
                              cx_err *err)
 {
     CX_AUTO(cx_free) char *own = cx_path_join(folder, "sign.pub");
     const char *given = source->options.trusted_key;
+    const bool has_own_key = !source->kit.is_alone && cx_exists(own);
+    cx_minisign_public own_key;
 
+    if (needs_keys_of_kit(source, has_own_key, need))
+        return (!has_own_key || cx_minisign_read_public(own, &own_key, err)) &&
+               trust_kit(source, has_own_key ? &own_key : NULL, err);
     source->is_trusted = given != NULL || cx_exists(own);
     for (size_t i = 0; given != NULL && i < source->count; i++)
         if (!cx_repo_trust_only(source->places[i].repo, given, &source->key, err))
@@ -71,15 +116,26 @@ static bool name_recipients(const cx_manifest *manifest, cx_err *err)
 
 /* ---- destinations */
 
+static bool ask_kit(cx_source *source, cx_err *err)
+{
+    const cx_source_options *option = &source->options;
+    const cx_kit_choice choice = {&option->repos, option->cluster, option->node_id};
+
+    return option->kit.path == NULL || !option->is_look ||
+           cx_kit_find_storage(source->run, source->config, &choice, &source->kit, err);
+}
+
 /* The first that opens says whose backups are meant, so the others need not be asked. */
 static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
 {
     const cx_source_options *option = &source->options;
     CX_AUTO(cx_list_free) cx_list from_policy = {0};
     CX_AUTO(cx_free) char *keys = cx_backup_key_folder(config->path, false);
-    const cx_list *dests = option->repos.count > 0 ? &option->repos : &from_policy;
+    const cx_kit_storage *kit = &source->kit;
+    const cx_list *given = kit->repos.count > 0 ? &kit->repos : &option->repos;
+    const cx_list *dests = given->count > 0 ? given : &from_policy;
     size_t count;
-    bool is_node = config->path[0] != '\0';
+    bool is_node = config->path[0] != '\0' && !kit->is_alone;
     cx_repo_owner owner = {
         .cluster = option->cluster == NULL && is_node ? config->cluster : option->cluster,
         .node_id = option->node_id == NULL && is_node ? config->node_id : option->node_id,
@@ -87,8 +143,12 @@ static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
         .own_node_id = config->node_id,
     };
 
+    if (kit->is_alone)
+        owner = (cx_repo_owner){.cluster = kit->cluster, .node_id = kit->node_id};
     if (dests == &from_policy && !cx_policy_destinations(config, &from_policy, err))
-        return false;
+        return option->kit.path != NULL && !option->is_look && err->code == CX_NOT_FOUND &&
+               cx_hint(err, "the kit alone restores only into a directory: add --target DIR. To "
+                            "bring a lost host back here, use `sudo caxton recover`");
     count = option->is_first_only ? 1 : dests->count;
     source->places = cx_alloc(count, sizeof *source->places);
     source->others = cx_alloc(count, sizeof(cx_repo *));
@@ -119,13 +179,6 @@ static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
     }
     source->repo = source->places[0].repo;
     return source->count > 0;
-}
-
-static void give_up_place(const cx_source *source, cx_source_place *place, const cx_err *why)
-{
-    place->failure = *why;
-    if (source->count > 1 && why->code != CX_INTERRUPTED)
-        cx_remark(source->run, "a storage location is skipped: %s", why->message);
 }
 
 static bool read_manifest(const cx_source *source, cx_repo *repo, const char *id,
@@ -231,8 +284,8 @@ bool cx_source_open(const cx_run *run, const cx_config *config, const cx_source_
         return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
     return (options->at == NULL || cx_time_parse_typed(options->at, true, &source->limit_ms, err) ||
             cx_wrap(err, "--at")) &&
-           read_identity(folder, need, source, err) && open_repos(config, source, err) &&
-           read_trusted_key(folder, need, source, err);
+           read_identity(folder, need, source, err) && ask_kit(source, err) &&
+           open_repos(config, source, err) && read_trusted_key(folder, need, source, err);
 }
 
 void cx_source_close(cx_source *source)
@@ -244,6 +297,7 @@ void cx_source_close(cx_source *source)
     cx_free(&source->glob_here);
     cx_free(&source->others);
     cx_age_identities_free(&source->identities);
+    cx_kit_storage_close(&source->kit);
     cx_stored_backups_free(&source->backups);
     *source = (cx_source){0};
 }
@@ -311,7 +365,8 @@ bool cx_source_is_own(const cx_source *source)
 {
     const cx_config *config = source->config;
 
-    return config->path[0] != '\0' && strcmp(source->repo->node_id, config->node_id) == 0 &&
+    return config->path[0] != '\0' && !source->kit.is_alone &&
+           strcmp(source->repo->node_id, config->node_id) == 0 &&
            strcmp(source->repo->cluster, config->cluster) == 0;
 }
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "command/kit_keys.h"
+#include "command/kit_storage.h"
 #include "config/config.h"
 #include "repo/read/content.h"
 
@@ -21,6 +21,8 @@ typedef struct cx_source_options {
     const char *at;
     const char *path; /* as it was typed; NULL: everything */
     cx_dest_limits limits;
+    bool
+        is_look; /* nothing is put back in its place, so the kit may name the storage and the signers */
     bool is_first_only; /* for a test of one destination: no other stands in */
 } cx_source_options;
 
@@ -78,7 +80,9 @@ typedef struct cx_source {
     cx_repo *repo;
     cx_repo **others;
     cx_age_identities *identities; /* NULL: none */
-    /* The key was given, or is in the host's directory of keys. Else each repository's own is taken, which proves only that a
+    cx_kit_storage kit;
+    bool trusts_kit; /* it has said who may sign */
+    /* The key was given, or is in the host's directory of keys, or the kit vouches for it. Else each repository's own is taken, which proves only that a
      * backup is intact: whoever can write to the repository can replace it. */
     bool is_trusted;
     cx_minisign_public key;

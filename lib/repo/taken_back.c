@@ -45,7 +45,8 @@ static json_t *read_cache(const cx_repo *repo)
     CX_AUTO(cx_json_free) json_t *cache = NULL;
     cx_err ignored;
 
-    return cx_json_read_file(repo->taken_back_cache, FILE_MAX, &cache, &ignored) &&
+    return repo->taken_back_cache != NULL &&
+                   cx_json_read_file(repo->taken_back_cache, FILE_MAX, &cache, &ignored) &&
                    cx_json_int_or_zero(cache, "format") == FORMAT &&
                    cx_json_int_or_zero(cache, "keys") == (int64_t)repo->taken_back_keys.count
                ? json_incref(json_object_get(cache, "backups"))
@@ -96,7 +97,7 @@ bool cx_taken_back_mark(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
             return false;
         backup->is_taken_back = json_is_true(json_object_get(answers, backup->id));
     }
-    if (!json_equal(known, answers))
+    if (repo->taken_back_cache != NULL && !json_equal(known, answers))
         write_cache(repo, answers);
     return true;
 }

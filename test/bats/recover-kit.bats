@@ -47,6 +47,14 @@ back_up() {
     on "$1" cx-backup create --quiet >/dev/null
 }
 
+# assert_kit_is_enough FILE: it alone restores node-2's configuration, also at the end of a pipeline.
+assert_kit_is_enough() {
+    local kit=(--kit "$1" --passphrase-file passphrase)
+    env -u CX_CONFIG cx-backup find config.yaml "${kit[@]}" --node-id node-2 |
+        env -u CX_CONFIG cx-restore run - "${kit[@]}" --target alone >/dev/null
+    cmp alone/config/config.yaml "$CX_CLUSTER_DIR/node-2/etc/config.yaml"
+}
+
 # recovery NODE FILTER: of the version that the node uses.
 recovery() {
     jq -c ".recovery | $2" "$CX_CLUSTER_DIR/node-$1/data-settings/current/version.json"
@@ -180,6 +188,7 @@ by_hand() {
     back_up 2
     run -0 check kit.age
     assert_json .verified true
+    assert_kit_is_enough kit.age
 
     kit_has_keys() { on 2 cx-node status | jq -e "[.. | .has_storage_keys? | booleans] == [$1]"; }
     wait_until 20 kit_has_keys true
@@ -219,6 +228,7 @@ by_hand() {
     back_up 2
     run -0 check kit.age
     assert_json .verified true
+    assert_kit_is_enough kit.age
     run -0 cx-backup kit open kit.age --passphrase-file passphrase --output 'a b&c'
     run -0 cx-backup list --repo "$(jq -r '.repos[0]' <<<"$output")" --node-id node-2
     assert_json '.backups | length' 1

@@ -6,36 +6,36 @@
 #include "repo/files/tar.h"
 #include "scratch.h"
 
-static void check_content(const kit_content *kit)
+static void check_content(const cx_kit_content *kit)
 {
     cx_err err;
 
     if (!json_is_object(kit->inventory))
         abort();
     for (size_t i = 0; i < kit->count; i++) {
-        const kit_file *file = &kit->files[i];
+        const cx_kit_file *file = &kit->files[i];
 
         /* Of two files with one name, the digest would cover only the first. */
         if (!cx_tar_check_path(file->path, &err) || (file->mode & ~0700u) != 0 ||
-            kit_find(kit, file->path) != file)
+            cx_kit_find(kit, file->path) != file)
             abort();
     }
 }
 
 static void try_stream(cx_bytes stream)
 {
-    CX_AUTO(kit_content_free) kit_content kit = {0};
+    CX_AUTO(cx_kit_content_free) cx_kit_content kit = {0};
     CX_AUTO(cx_list_free) cx_list repos = {0};
     cx_err err;
 
-    if (!kit_parse(stream, &kit, &err))
+    if (!cx_kit_parse(stream, &kit, &err))
         return;
     check_content(&kit);
     (void)!kit_check_identity(&kit, &err);
 
     CX_AUTO(cx_free) char *directory = cx_path_join(scratch, "kit");
 
-    (void)!(kit_unpack(&kit, directory, &err) && kit_repos(directory, &repos, &err));
+    (void)!(cx_kit_unpack(&kit, directory, &err) && kit_repos(directory, &repos, &err));
     if (!cx_remove_tree(directory, &err))
         abort();
 }
@@ -53,8 +53,8 @@ static void try_files(cx_bytes inventory, cx_bytes other)
 {
     CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
 
-    add_file(KIT_INVENTORY, inventory, &stream);
-    add_file(KIT_IDENTITY, other, &stream);
+    add_file(CX_KIT_INVENTORY, inventory, &stream);
+    add_file(CX_KIT_IDENTITY, other, &stream);
     add_file("backup/recipients.txt", other, &stream);
     add_file("policies/backup.yaml", other, &stream);
     add_file("storage/credentials-1", cx_bytes_of(""), &stream);

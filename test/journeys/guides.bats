@@ -101,6 +101,7 @@ setup_file() {
     typed node-1 "Turn it on" 1 "/setup/$small"
     on node-1 mkdir /srv/downloads
     typed node-1 "Leave something out"
+    leave_out "Take a file out of the storage" 1 "backup-kit-alone.bats types it"
     typed node-1 "Check it"
     as_user node-1 'sudo caxton setup --yes --no-rest-of-host' # servers.bash has its recovery
     end_guide
@@ -179,6 +180,7 @@ setup_file() {
     prepare_hosts node-2
     hand_over node-2 recovery-kit.age passphrase
     typed node-2 "The one command" 1 "$passphrase_from_file"
+    leave_out "Get one file with only the kit" 1 "backup-kit-alone.bats runs these commands"
     leave_out "Take over from a lost host" 1 "only for a cluster without a majority"
     end_guide
 }

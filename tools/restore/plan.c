@@ -45,11 +45,13 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     json_t *components = json_array();
     json_t *places = json_array();
     int64_t bytes = 0, stored = 0;
+    cx_source_options source = option->source;
     bool runs = false;
 
+    source.is_look = option->target != NULL;
     document = json_pack("{s:o, s:o}", "components", components, "places", places);
-    if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &option->source, false, &backup, err))
+    if (!cx_kit_load_config(run, &source.kit, &config, err) ||
+        !restore_open(run, config, &source, false, &backup, err))
         return false;
     job.config = config;
     job.backup = &backup;

@@ -192,6 +192,7 @@ static bool open_backup(const cx_run *run, const struct run_options *option, res
     cx_source_options source = option->source;
     bool needs_description = option->service != NULL && option->target == NULL;
 
+    source.is_look = option->target != NULL;
     if (option->service != NULL)
         source.name = option->service;
     if (needs_description && !cx_service_find(job->config, option->service, service, err) &&
@@ -430,7 +431,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     bool is_compared, started = false;
     size_t discarded = 0;
 
-    if (!restore_config(run, &config, err))
+    if (!cx_kit_load_config(run, &option->source.kit, &config, err))
         return false;
     job.config = config;
     job.held.left_out = left_out;

@@ -77,7 +77,8 @@ static void judge_key(const cx_config *config, const char *keys, restore_backup 
         backup->has_true_rights &= !layer->has_path || is_signed_by_root(layer->manifest, sign_key);
     }
     backup->is_roots = backup->has_true_rights && !has_node_user;
-    backup->is_key_shared = is_earlier || (is_own && cx_exists(sign_key) && !backup->is_roots);
+    backup->is_key_shared = is_earlier || backup->source.trusts_kit ||
+                            (is_own && cx_exists(sign_key) && !backup->is_roots);
 }
 
 bool restore_open(const cx_run *run, const cx_config *config, const cx_source_options *options,

@@ -159,7 +159,10 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
         return false;
     mark = read_mark(verifying.folder);
     if (option->source.identity != NULL || option->source.kit.path != NULL) {
-        if (!restore_open(run, config, &option->source, true, &backup, err))
+        cx_source_options source = option->source;
+
+        source.is_look = option->target != NULL;
+        if (!restore_open(run, config, &source, true, &backup, err))
             return false;
         check_files(&verifying, &backup, option->target != NULL);
     } else {

@@ -87,7 +87,7 @@ static void free_kit(struct kit *kit)
     cx_json_free(&kit->files);
     cx_json_free(&kit->missing);
     cx_free(&kit->earlier_path);
-    kit_wipe(&kit->stream);
+    cx_kit_wipe(&kit->stream);
     kit_cluster_free(&kit->cluster);
 }
 
@@ -149,7 +149,7 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     add_root(kit, backup_key_path(run, backup_sign_file), "backup/sign.key", NULL);
     add_root(kit, backup_key_path(run, cx_naming_file), "backup/naming.key", NULL);
     add_root(kit, backup_key_path(run, cx_names_file), "backup/names.key", NULL);
-    add_root(kit, backup_key_path(run, backup_recorded_file), KIT_RECORDED_KEYS, NULL);
+    add_root(kit, backup_key_path(run, backup_recorded_file), CX_KIT_RECORDED_KEYS, NULL);
     add_root(kit, find_recipients(run, option), "backup/recipients.txt", NULL);
     add_root(kit, cx_share_path("restore-by-hand.md"), "restore-by-hand.md", NULL);
     add_root(kit, cx_share_path(KIT_SCRIPT), KIT_SCRIPT, "restore_by_hand");
@@ -161,8 +161,8 @@ static bool add_content(struct kit *kit, cx_tar_entry *entry, cx_bytes content, 
     uint8_t digest[CX_SHA256_SIZE];
     CX_AUTO(cx_free) char *hex = NULL;
 
-    if (content.size > KIT_MAX - kit->stream.size)
-        return cx_fail(err, CX_TOO_LARGE, "a kit has at most %d bytes", KIT_MAX);
+    if (content.size > CX_KIT_MAX - kit->stream.size)
+        return cx_fail(err, CX_TOO_LARGE, "a kit has at most %d bytes", CX_KIT_MAX);
     entry->size = (int64_t)content.size;
     cx_tar_add_header(entry, &kit->stream);
     cx_buffer_add(&kit->stream, content.data, content.size);
@@ -184,7 +184,7 @@ static bool add_file(struct kit *kit, const cx_walk *walk, const cx_walk_entry *
     int fd = walked->is_database ? cx_walk_open_folder(walk, walked, &name)
                                  : cx_walk_open(walk, walked, O_RDONLY | O_NONBLOCK | O_NOCTTY);
     CX_AUTO(cx_free) char *path = cx_beneath_path(fd, name);
-    CX_AUTO(kit_wipe) cx_buffer content = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer content = {0};
     bool read;
 
     if (fd < 0)
@@ -192,11 +192,11 @@ static bool add_file(struct kit *kit, const cx_walk *walk, const cx_walk_entry *
     /* The CA's state, which a `serve` may be writing. */
     if (walked->is_database) {
         unlink(scratch);
-        read =
-            cx_snapshot_take(path, scratch, err) && cx_read_file(scratch, KIT_MAX, &content, err);
+        read = cx_snapshot_take(path, scratch, err) &&
+               cx_read_file(scratch, CX_KIT_MAX, &content, err);
         unlink(scratch);
     } else {
-        read = cx_read_file(path, KIT_MAX, &content, err);
+        read = cx_read_file(path, CX_KIT_MAX, &content, err);
     }
     if (read)
         return add_content(kit, entry, cx_buffer_bytes(&content), err);
@@ -249,7 +249,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
 {
     CX_AUTO(cx_json_free)
     json_t *inventory = json_pack(
-        "{s:i, s:o, s:s, s:s, s:O, s:O, s:o*}", "format", kit->is_for_cluster ? KIT_FORMAT : 1,
+        "{s:i, s:o, s:s, s:s, s:O, s:O, s:o*}", "format", kit->is_for_cluster ? CX_KIT_FORMAT : 1,
         "created_at", cx_json_time(cx_wall_ms()), "cluster", config->cluster, "node_id",
         config->node_id, "missing", kit->missing, "files", kit->files, "repos",
         kit->is_for_cluster ? cx_json_texts(&kit->cluster.repos) : NULL);
@@ -262,7 +262,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
     CX_AUTO(cx_free) char *line = cx_json_line(inventory);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
 
-    return add_made(kit, KIT_INVENTORY, cx_bytes_of(text), err);
+    return add_made(kit, CX_KIT_INVENTORY, cx_bytes_of(text), err);
 }
 
 /* Notes the kit for the check backup_age, which warns until a kit can open the backups. */
@@ -291,7 +291,7 @@ static bool write_note(const cx_config *config, const struct kit *kit, const cha
     text = cx_format("%s\n", line);
     if (!cx_make_folders(folder, 0700, NULL, err) || !cx_hold_folder(folder, &fd, &held, err))
         return false;
-    path = cx_path_join(held, KIT_INVENTORY);
+    path = cx_path_join(held, CX_KIT_INVENTORY);
     if (cx_replace(path, 0600, cx_bytes_of(text), err))
         return true;
     cx_beneath_explain(held, folder, err);
@@ -307,7 +307,7 @@ static bool keep_earlier(const cx_run *run, const cx_config *config, const char 
 
     if (run->dry_run || !cx_exists(output))
         return true;
-    if (!cx_read_file(output, 2 * KIT_MAX, &sealed, err))
+    if (!cx_read_file(output, 2 * CX_KIT_MAX, &sealed, err))
         return false;
     if (sealed.size == 0)
         return true;
@@ -325,8 +325,8 @@ static bool keep_earlier(const cx_run *run, const cx_config *config, const char 
 }
 
 static bool read_earlier(const cx_run *run, const cx_config *config,
-                         const struct kit_options *option, const char *passphrase, kit_content *old,
-                         cx_err *err)
+                         const struct kit_options *option, const char *passphrase,
+                         cx_kit_content *old, cx_err *err)
 {
     const char *path = option->from ?: option->output;
     CX_AUTO(cx_free_secret) char *other = NULL;
@@ -334,7 +334,7 @@ static bool read_earlier(const cx_run *run, const cx_config *config,
 
     if ((option->from_passphrase_file != NULL &&
          !cx_kit_read_passphrase(option->from_passphrase_file, &other, &untrimmed, err)) ||
-        !kit_read(path, other ?: passphrase, untrimmed, old, err))
+        !cx_kit_read(path, other ?: passphrase, untrimmed, old, err))
         return false;
     cx_kit_note_given(run, path, option->from_passphrase_file);
 
@@ -349,14 +349,14 @@ static bool prepare_for_cluster(const cx_run *run, const cx_config *config,
                                 const struct kit_options *option, const char *passphrase,
                                 struct kit *kit, cx_err *err)
 {
-    CX_AUTO(kit_content_free) kit_content old = {0};
+    CX_AUTO(cx_kit_content_free) cx_kit_content old = {0};
     CX_AUTO(cx_free) char *identity = find_identity(run, option);
     bool has_old = read_earlier(run, config, option, passphrase, &old, err);
 
     if (!has_old && (option->from != NULL || option->from_passphrase_file != NULL))
         return false;
     if (!has_old)
-        kit_content_free(&old);
+        cx_kit_content_free(&old);
     kit->cluster.retires_old = option->retire_old;
     kit->cluster.backup_format = kit->backup_format;
     if (!kit_choose_identities(config, &old,
@@ -399,8 +399,8 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
                      struct kit *kit, const char *passphrase, json_t *document, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
-    CX_AUTO(kit_content_free) kit_content opened = {0};
-    const kit_content *secrets = &kit->cluster.secrets;
+    CX_AUTO(cx_kit_content_free) cx_kit_content opened = {0};
+    const cx_kit_content *secrets = &kit->cluster.secrets;
 
     for (size_t i = 0; i < secrets->count; i++)
         if (!add_made(kit, secrets->files[i].path, cx_buffer_bytes(&secrets->files[i].content),
@@ -411,7 +411,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
     cx_tar_add_end(&kit->stream);
     if (!cx_age_seal_passphrase(passphrase, cx_buffer_bytes(&kit->stream), &sealed, err) ||
         !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
-        !kit_read(option->output, passphrase, NULL, &opened, err))
+        !cx_kit_read(option->output, passphrase, NULL, &opened, err))
         return false;
     cx_kit_note_written(config, option->output);
     cx_kit_note_given(run, NULL, option->passphrase_file);

@@ -28,28 +28,28 @@ static const cx_option options[] = {
 };
 
 /* Only what the survey reads from files: the CA's key and the identities stay in memory. */
-static bool unpack_for_survey(const kit_content *kit, const char *directory, cx_err *err)
+static bool unpack_for_survey(const cx_kit_content *kit, const char *directory, cx_err *err)
 {
-    static const char *const needed[] = {KIT_INVENTORY,       "sign.pub",        "ca/ca.crt",
-                                         "ca/crl.pem",        "storage/",        "policies/",
-                                         "cluster-settings/", KIT_RECORDED_KEYS, "ca/audit.log"};
-    CX_AUTO(cx_free) kit_file *files = cx_alloc(kit->count, sizeof *files);
-    kit_content part = {.files = files};
+    static const char *const needed[] = {CX_KIT_INVENTORY,    "sign.pub",           "ca/ca.crt",
+                                         "ca/crl.pem",        "storage/",           "policies/",
+                                         "cluster-settings/", CX_KIT_RECORDED_KEYS, "ca/audit.log"};
+    CX_AUTO(cx_free) cx_kit_file *files = cx_alloc(kit->count, sizeof *files);
+    cx_kit_content part = {.files = files};
 
     for (size_t i = 0; i < kit->count; i++)
         for (size_t j = 0; j < CX_COUNT(needed); j++)
             if (cx_starts_with(kit->files[i].path, needed[j]))
                 files[part.count++] = kit->files[i];
-    return kit_unpack(&part, directory, err);
+    return cx_kit_unpack(&part, directory, err);
 }
 
-static bool read_identities(const kit_content *kit, cx_age_identities **identities, cx_err *err)
+static bool read_identities(const cx_kit_content *kit, cx_age_identities **identities, cx_err *err)
 {
-    const kit_file *file = kit_find(kit, KIT_IDENTITY);
+    const cx_kit_file *file = cx_kit_find(kit, CX_KIT_IDENTITY);
 
     return file != NULL ? cx_age_parse_identities(cx_buffer_bytes(&file->content), file->path,
                                                   identities, err)
-                        : cx_fail(err, CX_CORRUPT, "the kit has no %s", KIT_IDENTITY);
+                        : cx_fail(err, CX_CORRUPT, "the kit has no %s", CX_KIT_IDENTITY);
 }
 
 /* Why the newest backup of this name does not open; NULL: it opens. */
@@ -100,10 +100,10 @@ static json_t *judge_host(const json_t *host)
 }
 
 /* That an earlier kit opens nothing is no finding. The host notes a kit a moment after it was made. */
-static bool is_newest_kit(const cx_config *config, const kit_content *kit)
+static bool is_newest_kit(const cx_config *config, const cx_kit_content *kit)
 {
     CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
-    CX_AUTO(cx_free) char *path = cx_config_data(config, ".cx-backup/" KIT_INVENTORY);
+    CX_AUTO(cx_free) char *path = cx_config_data(config, ".cx-backup/" CX_KIT_INVENTORY);
     CX_AUTO(cx_json_free) json_t *own = backup_read_note(path);
     const json_t *newest = json_array_get(kits, json_array_size(kits) - 1);
 
@@ -117,7 +117,7 @@ static bool is_newest_kit(const cx_config *config, const kit_content *kit)
 
 /* Notes whether the kit opens the newest backup of this host's node. A kit that was just made can't open earlier backups,
  * so it only ends a finding. */
-static void note_own_host(const cx_run *run, const kit_content *kit, const json_t *survey,
+static void note_own_host(const cx_run *run, const cx_kit_content *kit, const json_t *survey,
                           bool is_new)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -192,7 +192,7 @@ static bool try_backups(const backup_survey_spec *spec, json_t *document, json_t
 }
 
 /* An earlier kit opens newer backups for cx, but its way without cx finds only the old ones. */
-static void judge_script(const cx_run *run, const kit_content *kit, json_t *document)
+static void judge_script(const cx_run *run, const cx_kit_content *kit, json_t *document)
 {
     int64_t known = cx_json_int_or_zero(kit->inventory, "backup_format") ?: 1;
     const json_t *host, *ahead = NULL;
@@ -213,14 +213,14 @@ static void judge_script(const cx_run *run, const kit_content *kit, json_t *docu
 static bool check_run(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct check_options *option = parsed;
-    CX_AUTO(kit_content_free) kit_content kit = {0};
+    CX_AUTO(cx_kit_content_free) cx_kit_content kit = {0};
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
     CX_AUTO(cx_free_secret) char *untrimmed = NULL;
     CX_AUTO(cx_json_free)
     json_t *document = json_pack("{s:b, s:o}", "ok", true, "kit", cx_json_text(run->args[0]));
 
     if (!cx_kit_read_passphrase(option->passphrase_file, &passphrase, &untrimmed, err) ||
-        !kit_read(run->args[0], passphrase, untrimmed, &kit, err))
+        !cx_kit_read(run->args[0], passphrase, untrimmed, &kit, err))
         return false;
     cx_kit_note_given(run, run->args[0], option->passphrase_file);
     if (!kit_check_identity(&kit, err) ||
@@ -240,10 +240,10 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
 }
 
 /* 0.2.0 and older sealed any identity, without a try. */
-bool kit_check_identity(const kit_content *kit, cx_err *err)
+bool kit_check_identity(const cx_kit_content *kit, cx_err *err)
 {
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
-    const kit_file *recipients = kit_find(kit, "backup/recipients.txt");
+    const cx_kit_file *recipients = cx_kit_find(kit, "backup/recipients.txt");
     cx_age_recipients own = {0};
 
     if (!read_identities(kit, &identities, err))
@@ -261,7 +261,7 @@ bool kit_check_identity(const kit_content *kit, cx_err *err)
     return cx_hint(err, "make a new kit: sudo caxton backup kit --identity FILE");
 }
 
-bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos, int64_t wait_ms,
+bool kit_verify(const cx_run *run, const cx_kit_content *kit, const cx_list *repos, int64_t wait_ms,
                 json_t *document, bool *has_failed, cx_err *err)
 {
     CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};

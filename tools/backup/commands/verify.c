@@ -119,6 +119,7 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
+    CX_AUTO(cx_kit_content_free) cx_kit_content kit = {0};
     CX_AUTO(cx_list_free) cx_list ids = {0};
     CX_AUTO(cx_segments_close) cx_segments *checked = NULL;
     CX_AUTO(cx_json_free)
@@ -137,7 +138,7 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
     if (!choose_backups(run, option, repo, &ids, err) ||
         !backup_read_recipients(run, &today, err) ||
         !backup_trusted_key(run, option->trusted_key, repo, &key, &is_trusted, err) ||
-        !cx_kit_read_identities(&option->kit, option->identity, &identities, err))
+        !cx_kit_read_identities(&option->kit, option->identity, &kit, &identities, err))
         return false;
     cx_kit_note_given(run, option->kit.path, option->kit.passphrase_file);
     cx_random(&salt, sizeof salt);

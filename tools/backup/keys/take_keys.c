@@ -85,7 +85,7 @@ static bool copy_to_root(const char *folder, const char *from, const char *to, c
 {
     CX_AUTO(cx_free) char *source = cx_path_join(folder, from);
     CX_AUTO(cx_free) char *target = cx_path_join(folder, to);
-    CX_AUTO(kit_wipe) cx_buffer text = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer text = {0};
 
     return !cx_exists(source) || (cx_read_file(source, KEY_FILE_MAX, &text, err) &&
                                   cx_replace(target, 0600, cx_buffer_bytes(&text), err));
@@ -262,7 +262,7 @@ static bool add_identity(const char *folder, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(folder, backup_identity_file);
     CX_AUTO(cx_age_identities_free) cx_age_identities *old = NULL;
-    CX_AUTO(kit_wipe) cx_buffer old_text = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer old_text = {0};
     CX_AUTO(cx_free) char *recipient = NULL;
     CX_AUTO(cx_free_secret) char *identity = backup_new_identity(&recipient);
 

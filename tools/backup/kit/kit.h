@@ -1,16 +1,5 @@
-/* The recovery kit: a tar stream that age has sealed with a passphrase. Its kit.json lists every other file with its digest.
- *
- * Format 1 has identity.txt, sign.pub, ca/, gossip.keys, config.yaml, policies/, cluster-settings/, backup/ and
- * restore-by-hand.md; a kit for one host has this format. Format 2 is for the cluster. It adds the recovery identity to
- * identity.txt, and has the keys of each bucket as storage/credentials-N. Its kit.json adds "recovery_recipient",
- * "destinations" (see cx_settings_destination) and "repos" (the same, with a credentials_file relative to the kit). "members" is
- * {NODE_ID: API address}; 0.3.0 wrote none.
- *
- * In both, "backup_format" is the newest format of backups that the kit restores without cx; 1 where it is missing. With 2
- * the kit has the script restore-by-hand. Earlier releases ignore both, so they still open the kit. */
+/* Makes, unpacks and tries a recovery kit. command/kit_content.h describes its formats. */
 #pragma once
-
-#include <sys/types.h>
 
 #include "base/scratch.h"
 #include "cli/cli.h"
@@ -18,42 +7,12 @@
 #include "config/config.h"
 #include "repo/store/sftp.h"
 
-enum { KIT_MAX = CX_KIT_MAX, KIT_FORMAT = 2, KIT_BACKUP_FORMAT = 2 };
+enum { KIT_BACKUP_FORMAT = 2 };
 
-extern const cx_command backup_kit_open;
+extern const cx_command backup_kit_open, backup_kit_signers;
 
-#define KIT_INVENTORY     "kit.json"
-#define KIT_RECORDED_KEYS "backup/recorded-keys.json"
-#define KIT_IDENTITY      "identity.txt"
-#define KIT_SCRIPT        "restore-by-hand"
-#define KIT_CREDENTIALS   "&credentials_file="
+#define KIT_SCRIPT "restore-by-hand"
 
-typedef struct kit_file {
-    char *path;
-    mode_t mode;
-    cx_buffer content;
-} kit_file;
-
-/* A kit in memory. Links are left out. {0} is empty. */
-typedef struct kit_content {
-    kit_file *files;
-    size_t count;
-    json_t *inventory;
-} kit_content;
-
-void kit_wipe(cx_buffer *secret);
-void kit_content_free(kit_content *kit);
-/* Reads the tar stream inside the seal, and compares it with its inventory. */
-CX_MUST_CHECK bool kit_parse(cx_bytes stream, kit_content *kit, cx_err *err);
-/* Opens a kit of any release, and compares it with its inventory. untrimmed (may be NULL) is tried second. PERMISSION:
- * the passphrase is wrong. */
-CX_MUST_CHECK bool kit_read(const char *path, const char *passphrase, const char *untrimmed,
-                            kit_content *kit, cx_err *err);
-/* Adds an empty file; the pointer is valid until the next call. */
-kit_file *kit_add(kit_content *kit, const char *path);
-const kit_file *kit_find(const kit_content *kit, const char *path); /* NULL: none */
-/* Writes the files into a directory that is new or empty, for this user alone. */
-CX_MUST_CHECK bool kit_unpack(const kit_content *kit, const char *directory, cx_err *err);
 /* Adds the DEST texts of an unpacked kit, which work on an empty host: credentials_file points into the directory.
  * Those of format 1 come from its policies. There may be none. */
 CX_MUST_CHECK bool kit_repos(const char *directory, cx_list *repos, cx_err *err);
@@ -68,13 +27,13 @@ typedef struct kit_cluster {
     cx_list destinations, repos;
     cx_list storage_keys; /* record_digest of each access key id, and kit_sftp_digest */
     bool lacks_credentials;
-    kit_content secrets; /* files of the kit that the host does not have */
+    cx_kit_content secrets; /* files of the kit that the host does not have */
 } kit_cluster;
 
 void kit_cluster_free(kit_cluster *cluster);
 /* Makes identity.txt: the recovery identity, all identities of the old kit (may be empty), and those of own_file (may be
  * NULL). The recovery identity is the old kit's if the settings have its recipient and it is not to be retired; else new. */
-CX_MUST_CHECK bool kit_choose_identities(const cx_config *config, const kit_content *old,
+CX_MUST_CHECK bool kit_choose_identities(const cx_config *config, const cx_kit_content *old,
                                          const char *own_file, kit_cluster *cluster, cx_err *err);
 /* Finds the CA's fingerprint, the destinations of the policies and of `more`, and their keys. */
 CX_MUST_CHECK bool kit_describe_cluster(const cx_run *run, const cx_config *config,
@@ -95,12 +54,12 @@ CX_MUST_CHECK bool kit_publish(const cx_run *run, const kit_cluster *cluster, co
 /* ---- trying a kit */
 
 /* Refuses a kit for one host whose identity is not among that host's recipients. */
-CX_MUST_CHECK bool kit_check_identity(const kit_content *kit, cx_err *err);
+CX_MUST_CHECK bool kit_check_identity(const cx_kit_content *kit, cx_err *err);
 /* Tries the kit on the newest backups of each host, and sets "verified", "hosts" and "reason" (null if verified) in the
  * document. While a host has only backups that the kit does not open, it tries again for up to wait_ms. Storage that can't
  * be read is a reason, not a failure. repos: NULL or empty for those that the kit knows. *has_failed is set if a backup does
  * not open or access is denied; NULL for a kit that was just made. */
-CX_MUST_CHECK bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
+CX_MUST_CHECK bool kit_verify(const cx_run *run, const cx_kit_content *kit, const cx_list *repos,
                               int64_t wait_ms, json_t *document, bool *has_failed, cx_err *err);
 /* If *path is NULL, sets it to the default file. That needs a terminal, and the file must not exist. */
 CX_MUST_CHECK bool kit_choose_output(const char **path, cx_err *err);

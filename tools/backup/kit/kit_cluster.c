@@ -45,7 +45,7 @@ static bool find_place(const cx_config *config, const char *dest, cx_s3_place *p
     if (cx_s3_place_parse(dest, place, err))
         return true;
     for (size_t i = 0; i < CX_COUNT(files) && place->credentials_file == NULL; i++) {
-        CX_AUTO(kit_wipe) cx_buffer text = {0};
+        CX_AUTO(cx_kit_wipe) cx_buffer text = {0};
 
         if (place->endpoint != NULL && cx_read_file(files[i], OUTPUT_MAX, &text, &ignored) &&
             cx_s3_read_credentials(cx_buffer_bytes(&text), NULL, place, &ignored) &&
@@ -79,7 +79,7 @@ static void add_destination(const cx_run *run, const cx_config *config, const ch
         if (has_keys) {
             CX_AUTO(cx_free)
             char *name = cx_format("storage/credentials-%zu", cluster->repos.count + 1);
-            cx_buffer *text = &kit_add(&cluster->secrets, name)->content;
+            cx_buffer *text = &cx_kit_add(&cluster->secrets, name)->content;
 
             cx_buffer_addf(text, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n",
                            place.access_key, place.secret_key);
@@ -87,7 +87,7 @@ static void add_destination(const cx_run *run, const cx_config *config, const ch
                 cx_buffer_addf(text, "aws_session_token = %s\n", place.session_token);
                 cx_remark(run, "the keys of %s expire: keep lasting ones with the kit", canonical);
             }
-            cx_buffer_addf(&repo, KIT_CREDENTIALS "%s", name);
+            cx_buffer_addf(&repo, CX_KIT_CREDENTIALS "%s", name);
             cx_list_take(&cluster->storage_keys, record_digest(cx_bytes_of(place.access_key)));
         } else {
             cluster->lacks_credentials = true;
@@ -155,18 +155,18 @@ void kit_cluster_free(kit_cluster *cluster)
     cx_list_free(&cluster->destinations);
     cx_list_free(&cluster->repos);
     cx_list_free(&cluster->storage_keys);
-    kit_content_free(&cluster->secrets);
+    cx_kit_content_free(&cluster->secrets);
 }
 
-bool kit_choose_identities(const cx_config *config, const kit_content *old, const char *own_file,
+bool kit_choose_identities(const cx_config *config, const cx_kit_content *old, const char *own_file,
                            kit_cluster *cluster, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *recovery = cx_settings_recovery(config);
     CX_AUTO(cx_age_identities_free) cx_age_identities *parsed = NULL;
-    CX_AUTO(kit_wipe) cx_buffer own = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer own = {0};
     const char *earlier = cx_json_text_or_empty(old->inventory, "recovery_recipient");
-    const kit_file *old_file = kit_find(old, KIT_IDENTITY);
-    cx_buffer *identities = &kit_add(&cluster->secrets, KIT_IDENTITY)->content;
+    const cx_kit_file *old_file = cx_kit_find(old, CX_KIT_IDENTITY);
+    cx_buffer *identities = &cx_kit_add(&cluster->secrets, CX_KIT_IDENTITY)->content;
 
     /* A recipient that the settings lack may have been retired. */
     if (!cluster->retires_old && cx_json_find(recovery, "recipient", earlier) != NULL) {
@@ -185,7 +185,7 @@ bool kit_choose_identities(const cx_config *config, const kit_content *old, cons
     if (old_file != NULL)
         add_identities(&old_file->content, identities);
     if (own_file != NULL &&
-        (!cx_read_secret_file(own_file, KIT_MAX, &own, err) ||
+        (!cx_read_secret_file(own_file, CX_KIT_MAX, &own, err) ||
          !cx_age_parse_identities(cx_buffer_bytes(&own), own_file, &parsed, err)))
         return false;
     add_identities(&own, identities);

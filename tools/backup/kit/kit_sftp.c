@@ -59,7 +59,7 @@ static bool find_key(const cx_list *homes, cx_sftp_place *place, cx_err *err)
 
 char *kit_sftp_digest(const cx_sftp_place *place)
 {
-    CX_AUTO(kit_wipe) cx_buffer text = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer text = {0};
     cx_err ignored;
 
     for (size_t i = 0; i < place->host_keys.count; i++)
@@ -75,7 +75,7 @@ bool kit_add_sftp(const cx_config *config, const char *dest, kit_cluster *cluste
 {
     CX_AUTO(cx_sftp_place_free) cx_sftp_place place = {0};
     CX_AUTO(cx_list_free) cx_list homes = {0};
-    CX_AUTO(kit_wipe) cx_buffer key = {0};
+    CX_AUTO(cx_kit_wipe) cx_buffer key = {0};
     CX_AUTO(cx_free) char *name = cx_format("storage/credentials-%zu", cluster->repos.count + 1);
     CX_AUTO(cx_free) char *digest = NULL;
     struct stat data;
@@ -96,8 +96,8 @@ bool kit_add_sftp(const cx_config *config, const char *dest, kit_cluster *cluste
     if ((place.credentials_file == NULL && !(has_host_keys && find_key(&homes, &place, err))) ||
         !cx_sftp_read_key(place.credentials_file, &key, err))
         return false;
-    cx_buffer_add(&kit_add(&cluster->secrets, name)->content, key.data, key.size);
-    cx_buffer_addf(repo, KIT_CREDENTIALS "%s", name);
+    cx_buffer_add(&cx_kit_add(&cluster->secrets, name)->content, key.data, key.size);
+    cx_buffer_addf(repo, CX_KIT_CREDENTIALS "%s", name);
     if (digest != NULL && has_host_keys)
         cx_list_add(&cluster->storage_keys, digest);
     return has_host_keys;

@@ -34,6 +34,8 @@ struct path_finder {
     backup_keys keys;              /* no sign key: the host has none */
     cx_age_identities *identities; /* NULL: none */
     json_t *by_name;               /* paths that an index has told */
+    cx_kit_storage kit;
+    cx_minisign_public key; /* if the kit is alone */
 };
 
 static void close_finder(struct path_finder *finder)
@@ -41,6 +43,7 @@ static void close_finder(struct path_finder *finder)
     backup_close_keys(&finder->keys);
     cx_age_identities_free(&finder->identities);
     cx_json_free(&finder->by_name);
+    cx_kit_storage_close(&finder->kit);
 }
 
 /* A list needs no keys, so those that can't be read are done without. */
@@ -53,12 +56,37 @@ static bool open_finder(const cx_run *run, const struct list_options *option,
     finder->by_name = json_object();
     if (!backup_open_keys(run, &(backup_key_options){0}, &finder->keys, &ignored))
         backup_close_keys(&finder->keys);
-    if (!cx_kit_read_identities(&option->kit, option->identity, &finder->identities, err))
+    if (!cx_kit_read_identities(&option->kit, option->identity, &finder->kit.content,
+                                &finder->identities, err))
         return false;
     cx_kit_note_given(run, option->kit.path, option->kit.passphrase_file);
     if (finder->identities == NULL)
         (void)!cx_age_read_identities(own, &finder->identities, &ignored);
     return true;
+}
+
+/* Opens the first storage location, which may be the kit's. */
+static bool open_repo(const cx_run *run, const cx_config *config, const struct list_options *option,
+                      struct path_finder *finder, cx_repo **repo, cx_err *err)
+{
+    backup_place place = option->place;
+    cx_kit_storage *kit = &finder->kit;
+    const cx_kit_choice choice = {&option->place.repos, place.cluster, place.node_id};
+
+    if (option->kit.path == NULL)
+        return backup_open_repo(config, &place, repo, err);
+    if (!cx_kit_find_storage(run, config, &choice, kit, err))
+        return false;
+    place.repos = kit->repos;
+    if (!kit->is_alone)
+        return backup_open_repo(config, &place, repo, err);
+    if (!cx_repo_open(kit->repos.items[0],
+                      &(cx_repo_owner){.cluster = kit->cluster, .node_id = kit->node_id}, repo,
+                      err))
+        return false;
+    (*repo)->name = place.name != NULL ? cx_strdup(place.name) : NULL;
+    backup_close_keys(&finder->keys);
+    return cx_kit_trust(kit, *repo, &finder->key, err);
 }
 
 /* Called for the newest backup first. An index is large, so only one is read for each name. It speaks for the older
@@ -98,7 +126,8 @@ static json_t *describe_backup(struct path_finder *finder, cx_repo *repo,
         json_object_set_new(json, "future", json_true());
     if (!stored->is_complete)
         return json;
-    if (!cx_repo_manifest(repo, stored->id, NULL, &manifest, NULL, &err)) {
+    if (!cx_repo_manifest(repo, stored->id, finder->kit.is_alone ? &finder->key : NULL, &manifest,
+                          NULL, &err)) {
         json_object_set_new(json, "state", json_string("unreadable"));
         json_object_set_new(json, "reason", cx_json_text(err.message));
         return json;
@@ -246,11 +275,11 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
     json_t *backups = json_array();
 
     document = json_pack("{s:o}", "backups", backups);
-    if (!backup_config(run, &config, err) ||
-        !backup_open_repo(config, &option->place, &repo, err) ||
+    if (!cx_kit_load_config(run, &option->kit, &config, err) ||
+        !open_finder(run, option, &finder, err) ||
+        !open_repo(run, config, option, &finder, &repo, err) ||
         !cx_repo_all_backups(repo, &stored, err) ||
-        (stored.count == 0 && !cx_repo_check_exists(repo, err)) ||
-        !open_finder(run, option, &finder, err))
+        (stored.count == 0 && !cx_repo_check_exists(repo, err)))
         return false;
     cx_source_remark_future(run, &stored);
     read_ahead(option, repo, &stored);

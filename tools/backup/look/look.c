@@ -14,10 +14,11 @@ bool look_open(cx_run *run, const look_options *options, const char *path, look_
 
     if (path != NULL)
         source.path = path;
+    source.is_look = true;
     look->run = run;
     look->component = options->component;
-    return backup_config(run, &look->config, err) &&
-           (options->source.repos.count > 0 ||
+    return cx_kit_load_config(run, &source.kit, &look->config, err) &&
+           (source.repos.count > 0 || source.kit.path != NULL ||
             backup_policy_destinations(look->config, &dests, err)) &&
            cx_source_open(run, look->config, &source, CX_SOURCE_IDENTITY, &look->source, err);
 }

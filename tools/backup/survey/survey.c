@@ -454,12 +454,12 @@ static bool find_nodes(struct survey *survey, const char *text, cx_err *err)
     return true;
 }
 
-static bool read_kit(struct survey *survey, cx_err *err)
+bool survey_read_kit(struct survey *survey, cx_err *err)
 {
-    CX_AUTO(cx_free) char *inventory = cx_path_join(survey->spec->kit_dir, KIT_INVENTORY);
+    CX_AUTO(cx_free) char *inventory = cx_path_join(survey->spec->kit_dir, CX_KIT_INVENTORY);
     CX_AUTO(cx_free) char *ca_file = cx_path_join(survey->spec->kit_dir, "ca/ca.crt");
 
-    if (!cx_json_read_file(inventory, KIT_MAX, &survey->inventory, err))
+    if (!cx_json_read_file(inventory, CX_KIT_MAX, &survey->inventory, err))
         return false;
     survey->cluster = cx_json_text_or_empty(survey->inventory, "cluster");
     if (!cx_check_id("cluster", survey->cluster, err))
@@ -505,7 +505,7 @@ bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx
         json_pack("{s:o, s:o, s:O, s:O, s:O}", "cluster", json_null(), "hosts", hosts, "settings",
                   survey.settings, "crls", survey.crls, "unreachable", survey.unreachable);
 
-    if (!read_kit(&survey, err))
+    if (!survey_read_kit(&survey, err))
         return false;
     json_object_set_new(result, "cluster", cx_json_text(survey.cluster));
     for (size_t i = 0; i < spec->repos->count; i++) {

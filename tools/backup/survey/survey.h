@@ -37,6 +37,9 @@ CX_MUST_CHECK bool backup_survey_storage(const backup_survey_spec *spec, json_t 
 CX_MUST_CHECK bool backup_survey_key(cx_repo *repo, const char *ca_file,
                                      const cx_minisign_public *key, bool *is_taken_back,
                                      cx_err *err);
+/* The document of `cx-backup kit signers` (share/schemas); new reference. */
+CX_MUST_CHECK bool backup_survey_kit_signers(const char *kit_dir, const char *dest,
+                                             const char *node_id, json_t **document, cx_err *err);
 /* For a machine that lacks the node's public keys: finds that of its newest proof, and makes the others the repository's earlier
  * keys. NOT_FOUND: no proof counts. */
 CX_MUST_CHECK bool backup_survey_signers(cx_repo *repo, const char *ca_file,

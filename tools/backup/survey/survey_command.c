@@ -38,7 +38,7 @@ static bool survey_run(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "survey: --%s is missing",
                        option->kit_dir == NULL ? "kit-dir" : "output");
 
-    CX_AUTO(cx_free) char *identity = cx_path_join(option->kit_dir, KIT_IDENTITY);
+    CX_AUTO(cx_free) char *identity = cx_path_join(option->kit_dir, CX_KIT_IDENTITY);
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
     CX_AUTO(cx_list_free) cx_list own = {0};

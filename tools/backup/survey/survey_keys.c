@@ -53,7 +53,7 @@ bool survey_read_ca(struct survey *survey, const char *ca_file, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0}, log = {0};
     cx_err ignored; /* without the log, fewer proofs count */
 
-    if (cx_read_file(log_file, KIT_MAX, &log, &ignored) && log.size > 0)
+    if (cx_read_file(log_file, CX_KIT_MAX, &log, &ignored) && log.size > 0)
         survey->retired = retired_read_log((const char *)log.data);
     return cx_certs_read(ca_file, &survey->authorities, err) &&
            cx_trust_open(ca_file, NULL, survey->cluster, &survey->trust, err) &&
@@ -315,7 +315,7 @@ static bool add_given_key(const struct survey *survey, struct host *host, cx_err
 
 void survey_read_recorded_elsewhere(struct survey *survey)
 {
-    CX_AUTO(cx_free) char *of_kit = cx_path_join(survey->spec->kit_dir, KIT_RECORDED_KEYS);
+    CX_AUTO(cx_free) char *of_kit = cx_path_join(survey->spec->kit_dir, CX_KIT_RECORDED_KEYS);
     CX_AUTO(cx_free) char *ca_file = cx_path_join(survey->spec->kit_dir, "ca/ca.crt");
     CX_AUTO(cx_free) char *config_file = cx_path_join(survey->spec->kit_dir, "config.yaml");
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -323,7 +323,7 @@ void survey_read_recorded_elsewhere(struct survey *survey)
     CX_AUTO(cx_json_free) json_t *node_ids = json_array(), *urls = json_array();
     cx_err ignored;
 
-    if (cx_read_file(of_kit, KIT_MAX, &bytes, &ignored))
+    if (cx_read_file(of_kit, CX_KIT_MAX, &bytes, &ignored))
         record_keys_merge(cx_buffer_bytes(&bytes), survey->trust, survey->recorded);
     if (survey->spec->output == NULL)
         return;

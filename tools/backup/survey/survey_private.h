@@ -50,6 +50,8 @@ struct survey {
 /* survey.c */
 struct survey survey_begin(const backup_survey_spec *spec);
 void survey_free(struct survey *survey);
+/* Reads the inventory and the CA of spec->kit_dir. */
+CX_MUST_CHECK bool survey_read_kit(struct survey *survey, cx_err *err);
 void survey_note_unreachable(struct survey *survey, const char *name, const cx_err *err);
 /* Returns the text in the list, borrowed. */
 json_t *survey_add_once(json_t *list, const char *text);

@@ -10,14 +10,19 @@ enum { OTHER_LISTS_MS = 10 * 1000 };
 static const backup_survey_spec without_kit;
 
 /* The repository's node becomes the survey's first host. */
-static bool read_repo(struct survey *survey, cx_repo *repo, const char *ca_file, cx_err *err)
+static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
 {
-    survey->cluster = repo->cluster;
-    if (!survey_read_ca(survey, ca_file, err) || !survey_read_records(survey, repo, "", err))
+    if (!survey_read_records(survey, repo, "", err))
         return false;
     return json_array_size(survey->unreachable) == 0 ||
            cx_fail(err, CX_UNAVAILABLE, "%s",
                    cx_json_text_or_empty(json_array_get(survey->unreachable, 0), "reason"));
+}
+
+static bool read_repo(struct survey *survey, cx_repo *repo, const char *ca_file, cx_err *err)
+{
+    survey->cluster = repo->cluster;
+    return survey_read_ca(survey, ca_file, err) && read_records(survey, repo, err);
 }
 
 /* A host that takes over stores its revocation list under its own name. This host may have no right to read there. */
@@ -65,6 +70,47 @@ bool backup_survey_key(cx_repo *repo, const char *ca_file, const cx_minisign_pub
                    "the storage has a revocation of this host's certificate, so a recovery refuses "
                    "its backups since %s",
                    cx_time_text(until_ms, time));
+}
+
+static void add_signer(const struct host *host, const cx_minisign_public *key, json_t *signers)
+{
+    CX_AUTO(cx_free) char *line = cx_repo_key_line(key);
+    const cx_earlier_key *earlier = cx_earlier_keys_find(&host->earlier_keys, key);
+    const int64_t until_ms = survey_key_valid_until(host, key);
+
+    if (cx_json_find(signers, "key", line) != NULL ||
+        (until_ms == 0 && !survey_is_taken_back(host, key)))
+        return;
+    json_array_append_new(
+        signers,
+        json_pack("{s:s, s:b, s:o*, s:O*}", "key", line, "taken_back", until_ms == 0, "until",
+                  until_ms > 0 && until_ms < INT64_MAX ? cx_json_time(until_ms) : NULL, "manifests",
+                  earlier != NULL ? earlier->manifests : NULL));
+}
+
+bool backup_survey_kit_signers(const char *kit_dir, const char *dest, const char *node_id,
+                               json_t **document, cx_err *err)
+{
+    const backup_survey_spec spec = {.kit_dir = kit_dir};
+    CX_AUTO(survey_free) struct survey survey = survey_begin(&spec);
+    CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
+
+    if (!survey_read_kit(&survey, err) ||
+        !cx_repo_open(dest, &(cx_repo_owner){.cluster = survey.cluster, .node_id = node_id}, &repo,
+                      err) ||
+        !read_records(&survey, repo, err) || !read_other_lists(&survey, repo, err))
+        return false;
+    if (survey.trust != NULL)
+        survey_read_recorded_elsewhere(&survey);
+    if (!survey_judge_keys(&survey, survey.hosts, err))
+        return false;
+
+    json_t *signers = json_array();
+
+    for (size_t i = 0; i < survey.hosts->proof_count; i++)
+        add_signer(survey.hosts, &survey.hosts->proofs[i].record.sign_key, signers);
+    *document = json_pack("{s:s, s:o}", "node_id", repo->node_id, "signers", signers);
+    return true;
 }
 
 bool backup_survey_signers(cx_repo *repo, const char *ca_file, cx_minisign_public *key, cx_err *err)
