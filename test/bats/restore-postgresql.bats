@@ -248,6 +248,55 @@ SQL
     dropdb "$name"
 }
 
+@test "cx-restore old: a replaced database is listed, and dropped only on request; namesakes stay" {
+    local old names="SELECT datname FROM pg_database WHERE datname ~ 'old-' ORDER BY oid"
+    make_host
+    describe_dump "$DUMP"
+    cp etc/services/{store,same-server}.yaml
+    cx-restore run --repo "$repo" --service store --database shop
+    old=$(sql postgres -c "$names")
+    sql postgres -c "CREATE DATABASE \"copy of $old\" TEMPLATE \"$old\" ALLOW_CONNECTIONS false"
+
+    run -0 --separate-stderr cx-restore old --discard --json
+    validate_schema cx-restore-old
+    assert_json '[.changed, (.databases[] | .name, .bytes > 1e6, now - (.replaced_at | fromdate) < 600)]' "[false,\"$old\",true,true]"
+    run -0 script -qec 'cx-restore old' /dev/null
+    assert_output --partial "$old"
+    assert_output --partial 'caxton restore old --discard-databases'
+    cx-restore old --discard-databases --dry-run
+    assert_equal "$(sql postgres -c "$names")" "$old"$'\n'"copy of $old"
+
+    sed -i "s,PGHOST=,&/nowhere," etc/services/same-server.yaml
+    cx-restore old
+    run -1 --separate-stderr cx-restore old --discard-databases --json
+    assert_json '[.changed, .databases_discarded, .not_asked[].service]' '[true,1,"same-server"]'
+    assert_equal "$(sql postgres -c "$names")" "copy of $old"
+    dropdb "copy of $old"
+}
+
+@test "compose list-old: it finds the databases and data directories that loads have kept, and no copy of a person" {
+    mkdir -p "$BATS_TEST_TMPDIR"/{bin,data,data.old-20270102T030405Z,data.old-mine}
+    cd "$BATS_TEST_TMPDIR"
+    mkdir -m 700 data.old-20270101T000000Z
+    # The stand-in runs the client on this host.
+    install /dev/stdin bin/docker <<END
+#!/bin/bash
+[[ \$1 == exec ]] || exec echo '[{"Mounts": [{"Type": "bind", "Name": "", "Source": "$PWD/data", "Destination": "/data"}]}]'
+echo
+if [[ \${*: -1} == sql ]]; then psql -XqtA --set ON_ERROR_STOP=1 postgres; else echo 1; fi
+END
+    pg_dump -Fc shop | load_dump
+    cp -R "$CX_ROOT/share/services" .
+    echo 'is_system_path() { false; }' >>services/compose.d/files.bash # such as /tmp
+    compose() { PATH=$PWD/bin:$PATH services/compose "$1" --docker "test-$$" postgresql --data=/data; }
+
+    run -0 --separate-stderr compose list-old
+    assert_equal "$(jq -r '.name[:9]' <<<"$output" | xargs)" 'data.old- shop.old-'
+    compose discard-old
+    assert_equal "$(echo data*)" 'data data.old-20270102T030405Z data.old-mine'
+    assert_equal "$(sql postgres -c "SELECT datname FROM pg_database WHERE datname ~ 'old-'")" ""
+}
+
 @test "drill-postgresql: a dump that is whole but does not load fails, and the live server is not touched" {
     local before
     before=$(server_state)

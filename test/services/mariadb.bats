@@ -111,6 +111,16 @@ shop_state() {
     sql -u other -e 'DO 1'
 }
 
+@test "mariadb: the dump of the replaced databases is listed and discarded, and a namesake stays" {
+    local kept=("$BATS_FILE_TMPDIR"/data/replaced.old-*.sql) namesake=$BATS_FILE_TMPDIR/data/replaced.old-20270101T000000Z-1.sql
+    echo 'SELECT 1;' >"$namesake"
+    run -0 old-mariadb list
+    assert_equal "$(jq -r 'select(.bytes > 0) | "\(.where)/\(.name)"' <<<"$output")" "$(printf '%s\n' "${kept[@]}")"
+    old-mariadb discard
+    assert_equal "$(echo "$BATS_FILE_TMPDIR"/data/*.sql)" "$namesake"
+    rm "$namesake"
+}
+
 @test "mariadb: one database of the whole dump comes back alone, or as a copy that leaves the original in peace" {
     local before
     before=$(shop_state)

@@ -1,4 +1,4 @@
-/* Old copies, which hold what restores have replaced: where they go, and the command `old`, which lists and removes them. */
+/* Old copies, which hold what restores have replaced: where they go, and how they are noted and removed. */
 #pragma once
 
 #include "restore.h"

@@ -15,7 +15,7 @@
 enum { ERRORS_MAX = 64 * 1024, NAME_BYTES_MAX = 63 };
 
 /* The loaders of cx change only what a dump has. Another command may empty the server first. */
-static bool has_known_loader(const json_t *stream)
+bool restore_has_known_loader(const json_t *stream)
 {
     const json_t *words = json_object_get(stream, "load");
 
@@ -30,7 +30,7 @@ static bool has_databases(const json_t *service)
     json_t *stream;
 
     json_object_foreach (restore_streams_of(service), name, stream)
-        if (has_known_loader(stream))
+        if (restore_has_known_loader(stream))
             return true;
     return false;
 }
@@ -143,7 +143,7 @@ bool restore_pick_database(const cx_run *run, const restore_job *job, const char
         const bool is_wanted =
             job->database.stream == NULL || strcmp(job->database.stream, name) == 0;
 
-        if (is_wanted && has_known_loader(stream) && cx_exists(path)) {
+        if (is_wanted && restore_has_known_loader(stream) && cx_exists(path)) {
             if (pick_database(run, job, stream, path, err)) {
                 if (found != NULL)
                     return cx_fail(err, CX_USAGE, "both %s and %s have a database %s", found, name,

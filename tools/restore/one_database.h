@@ -13,6 +13,7 @@ typedef struct restore_one_database {
     const char *stream;    /* of --stream; NULL: any */
 } restore_one_database;
 
+bool restore_has_known_loader(const json_t *stream); /* load-postgresql, load-mariadb or compose */
 /* Whether it is loaded under another name, beside the one in use. */
 bool restore_is_copy(const restore_one_database *database);
 /* USAGE unless it can be the name of a database, with so many bytes for its server. */

@@ -318,6 +318,33 @@ do_load() {
     fi
 }
 
+# ---- what loads have kept
+
+# handle_old_files list|discard PLACE: those named PLACE.old-TIME. A load makes them for its own user alone, unlike a person's copy.
+handle_old_files() {
+    local path
+    for path in "$2".old-*; do
+        [[ ${path#"$2"} =~ ^\.old-[0-9]{8}T[0-9]{6}Z(\.sql)?$ && $(stat -c %u:%A -- "$path") == "$EUID":@(drwx--[-S]---|-rw-------) ]] || continue
+        handle_old_file "$1" "$kind" "$path"
+    done
+}
+
+# handle_old list|discard ARGUMENT…: starts no container.
+handle_old() {
+    local answer live
+    parse_database "${@:2}"
+    handle_old_files "$1" "/var/backups/${project:-$engine}-$service"
+    find_container
+    live=$(locate_data 2>/dev/null) || true # no load has been there either
+    if [[ -n $live ]]; then handle_old_files "$1" "$live"; fi
+    [[ $kind == postgresql ]] || return 0
+    reach_server || fail "the database of $service does not answer: $answer" 69
+    limit=1h handle_old_postgresql "$1" "container ${project:+$project/}$service" inside sql
+}
+
+do_list_old() { handle_old list "$@"; }
+do_discard_old() { handle_old discard "$@"; }
+
 # ---- the drill
 
 # Adds the scratch container's mounts to options. It reads the live one's settings, scripts and secrets. In the place of data,
