@@ -24,8 +24,11 @@ bool cx_old_copies_note(const cx_config *config, json_t *added, cx_err *err)
 {
     json_t *copies = cx_old_copies_list(config);
     CX_AUTO(cx_json_free) json_t *note = json_pack("{s:i, s:o}", "format", 1, "copies", copies);
+    json_t *earlier = cx_json_find(copies, "path", cx_json_text_or_empty(added, "path"));
 
-    if (added != NULL)
+    if (earlier != NULL)
+        json_object_update(earlier, added);
+    else if (added != NULL)
         json_array_append(copies, added);
     return cx_note_write(config, "replaced", ".json", note, true, err);
 }

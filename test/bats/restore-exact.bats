@@ -5,6 +5,7 @@
 
 load common
 load backup-host
+load small-root
 
 setup() {
     make_host
@@ -94,4 +95,110 @@ names() {
     assert_equal "$(cat "$SITE/[slug].js" "$SITE/s.js" | xargs)" "saved newer"
     cx-restore run --path "$SITE/[rs].js"
     assert_equal "$(cat "$SITE/s.js")" saved
+}
+
+@test "--exact spares what was left out then or is today, caches, sockets, .ssh and kept copies" {
+    local tag='Signature: 8a477f597d28d172789f06886806bc55'
+    mkdir "$SITE"/{cache,uploads}
+    echo "$tag" >"$SITE/cache/CACHEDIR.TAG"
+    touch "$SITE"/{then.log,cache/page}
+    describe "exclude: ['*.log', '*.db'], exclude_caches: true"
+    save
+    describe 'exclude: [uploads/]'
+    rm "$SITE/cache/CACHEDIR.TAG"
+    mkdir -p "$SITE"/{new/.ssh,lib.old-20270102T030405Z-1a2b}
+    touch "$SITE"/{uploads/photo,new/{bad,new.log,.ssh/authorized_keys},lib.old-20270102T030405Z-1a2b/kept,app.db-wal}
+    sqlite3 app.db 'CREATE TABLE t (x)' && mv app.db "$SITE"
+    (cd "$SITE" && python3 -c 'import socket; socket.socket(socket.AF_UNIX).bind("socket")')
+
+    run -0 --separate-stderr exact
+    assert_equal "$(names '.added[]')" new/bad
+    assert_equal "$(names '.spared[].path')" "cache/page new/.ssh uploads/photo"
+    ls "$SITE"/{then.log,cache/page,uploads/photo,new/{new.log,.ssh/authorized_keys},lib.old-*/kept,app.db{,-wal},socket}
+    [[ ! -e $SITE/new/bad ]]
+}
+
+@test "--exact: where the backup's patterns are not known, only what was created after it is moved" {
+    touch "$SITE/secret"
+    cx-backup create --quiet --path "$SITE" --exclude secret
+    touch "$SITE/bad" "$SITE/secret"
+    run -0 --separate-stderr exact
+    [[ -e $SITE/secret && ! -e $SITE/bad && $stderr == *"secret is not in the backup, and stays"* ]]
+}
+
+@test "--exact moves nothing after a backup that could not read everything" {
+    local long
+    long=$(printf 'd/%.0s' {1..300})
+    mkdir -p "$SITE/$long"
+    touch "$SITE/$long/unread"
+    run -1 save
+    touch "$SITE/perhaps-unread"
+    run -1 --separate-stderr exact
+    assert_json '[.added_count, .spared_count > 0]' '[0,true]'
+    [[ -e $SITE/$long/unread && -e $SITE/perhaps-unread && $stderr != *"no file differed"* ]]
+}
+
+@test "--exact spares other mounts, a database that runs, and an open SQLite database with its journals" {
+    need_right mount
+    save
+    mkdir -p "$SITE"/{disk,pg/base} other
+    touch other/precious "$SITE"/{bad,pg/PG_VERSION,pg/base/1}
+    start_daemon holder python3 -c 'import fcntl, signal, sqlite3, sys
+marker = open(sys.argv[1] + "/pg/PG_VERSION", "w")
+fcntl.lockf(marker, fcntl.LOCK_EX)
+database = sqlite3.connect(sys.argv[1] + "/app.db")
+database.executescript("PRAGMA journal_mode=wal; CREATE TABLE t (x)")
+open("ready", "w").close()
+signal.pause()' "$SITE"
+    wait_until 20 rm ready
+
+    run -1 --separate-stderr unshare --mount bash -ec 'mount --bind other "$0/disk" && mount --bind other "$0/lib"
+        cx-restore run --path "$0" --exact' "$SITE"
+    assert_equal "$(names '.added[], .spared[].path, .left_out[].name')" "bad disk lib/precious pg app.db"
+    [[ $(names '.left_out[].command') == *"--path $SITE --exact"* ]]
+    ls other/precious "$SITE"/{pg/base/1,app.db{,-wal,-shm}}
+}
+
+# bats test_tags=long
+@test "--exact: after a kill at any move the same command ends the work, and every added file is in a listed copy" {
+    local saved step
+    need strace
+    save
+    saved=$(state)
+    for ((step = 1; ; step++)); do
+        rm -r "${SITE:?}/lib" "$SITE/index"
+        mkdir "$SITE/index"
+        echo "step $step" | tee "$SITE"/{bad,lib} >"$SITE/index/page"
+        run strace -f -qq -o /dev/null -e trace=renameat -e "inject=renameat:signal=SIGKILL:when=$step" \
+            -E "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0" cx-restore run --path "$SITE" --exact
+        exact
+        assert_equal "$(state)" "$saved"
+        assert_equal "$(cx-restore old | jq -r '.copies[].path' | xargs grep -rx "step $step" | wc -l)" 3
+        ((status != 0)) || break
+    done
+    ((step > 5))
+}
+
+@test "--exact refuses patterns, targets, the top directories and homes, and spares the machine's files" {
+    local path
+    need_right mount
+    need dpkg-deb apt-get
+    save
+    run -64 exact --target copy
+    run -64 cx-restore run --path "$SITE/*" --exact
+    echo "backup: {rest_of_host: true, exclude: [/usr, '$CX_ROOT']}" >etc/services/rest-of-host.yaml
+    rm etc/services/site.yaml
+    make_root host
+    put host/{etc/{nginx/nginx.conf,default/nginx},home/ann/notes,srv/bob/notes}
+    touch host/var/lib/dpkg/status
+    echo 'bob:x:1234:1234::/srv/bob:/bin/sh' >>host/etc/passwd
+    inside host 'cx-backup create --quiet --service rest-of-host'
+    for path in / /etc /etc/nginx/.. etc /home/ann /srv/bob; do
+        run -64 inside host "cx-restore run --dry-run --exact --path $path"
+        [[ $output == *"--exact is not for"* ]]
+    done
+
+    touch host/etc/default/{grub,bad}
+    inside host 'cx-restore run --exact --path /etc/default'
+    assert_equal "$(cd host/etc/default && echo *)" "grub nginx"
 }

@@ -224,6 +224,7 @@ static bool search_folder(struct search *search, struct folder folder, cx_err *e
     if (directory == NULL || errno != 0 || fstat(folder.fd, &info) < 0 ||
         folder.depth > CX_WALK_DEPTH_MAX) {
         note_spared(search, folder.path, "this directory can't be read");
+        search->job->added.is_incomplete = true;
         return true;
     }
     folder.device = info.st_dev;

@@ -17,7 +17,7 @@ typedef struct restore_added {
     json_t *sizes;
     json_t *spared; /* [{"path","reason"}]: the first of those that stay in any case */
     size_t spared_count;
-    bool is_incomplete; /* some are spared only because the backup could not read everything */
+    bool is_incomplete; /* some are spared only because a directory was not read, then or today */
     restore_rules *rules;
 } restore_added;
 

@@ -25,7 +25,8 @@ void restore_announce_added(const cx_run *run, const restore_job *job)
     CX_AUTO(cx_free) char *files = restore_describe_added(job);
 
     if (job->added.is_exact && files != NULL)
-        cx_remark(run, "--exact moves %s into the kept copy, which is in no backup", files);
+        cx_remark(run, "--exact moves %s into the kept copy, which %s", files,
+                  job->discards_old ? "--discard-old then removes for good" : "is in no backup");
 }
 
 static void remark_spared(const cx_run *run, const restore_added *added)

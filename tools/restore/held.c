@@ -200,12 +200,16 @@ static void name_database(struct look *look, const struct file *file, json_t *ho
 {
     const restore_job *job = look->job;
     CX_AUTO(cx_buffer_free) cx_buffer names = {0}, stops = {0}, starts = {0};
-    CX_AUTO(cx_free) char *typed = cx_format("/%s", file->path), *reason = NULL, *command = NULL;
+    CX_AUTO(cx_free)
+    char *typed =
+             cx_format("/%s", job->added.is_exact && job->glob != NULL ? job->glob : file->path),
+         *reason = NULL, *command = NULL;
     CX_AUTO(cx_free)
     char *again = job->service != NULL && job->glob == NULL
                       ? restore_format_command(job, "--service",
                                                cx_json_text_or_empty(job->service, "service"))
                       : restore_format_command(job, "--path", typed);
+    CX_AUTO(cx_free) char *whole = cx_format("%s%s", again, job->added.is_exact ? " --exact" : "");
     json_t *list = json_array(), *holder;
     bool has_commands = true;
     const char *name;
@@ -221,8 +225,8 @@ static void name_database(struct look *look, const struct file *file, json_t *ho
                        "or stop that first",
                        (const char *)names.data);
     command = has_commands
-                  ? cx_format("%s%s%s", (const char *)stops.data, again, (const char *)starts.data)
-                  : cx_strdup(again);
+                  ? cx_format("%s%s%s", (const char *)stops.data, whole, (const char *)starts.data)
+                  : cx_strdup(whole);
     restore_add_held_lack(job->held.left_out, file->live, reason, command, list);
 }
 

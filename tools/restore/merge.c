@@ -122,8 +122,12 @@ static bool open_old(struct level *level)
 
     if (level->old >= 0)
         return true;
-    if (level->above == NULL)
-        return make_old_top(level);
+    if (level->above == NULL) {
+        if (!make_old_top(level))
+            return false;
+        restore_note_old(level->job, level->place); /* a kill must not hide what is moved there */
+        return true;
+    }
     return open_old(level->above) &&
            (mkdirat(level->above->old, name, 0700) == 0 || errno == EEXIST) &&
            (level->old = openat(level->above->old, name, FOLDER_FLAGS)) >= 0;
