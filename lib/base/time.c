@@ -255,59 +255,6 @@ bool cx_time_parse(const char *text, int64_t *wall_ms, cx_err *err)
     return true;
 }
 
-/* Reads "today", "yesterday", a time of today, or how long ago it was. */
-static bool parse_past(const char *text, int64_t *wall_ms)
-{
-    const int64_t now_ms = cx_wall_ms();
-    const time_t now = (time_t)(now_ms / MS_PER_SECOND);
-    const char *form = strlen(text) > strlen("HH:MM") ? "%H:%M:%S" : "%H:%M", *rest;
-    struct tm parts = {0};
-    int64_t ago_ms = 0;
-    cx_err ignored;
-
-    localtime_r(&now, &parts);
-    parts.tm_hour = parts.tm_min = parts.tm_sec = 0;
-    parts.tm_isdst = -1;
-    if (strcmp(text, "yesterday") == 0) {
-        *wall_ms = (int64_t)mktime(&parts) * MS_PER_SECOND - 1;
-        return true;
-    }
-    rest = strptime(text, form, &parts);
-    if (rest != NULL && *rest == '\0') {
-        *wall_ms = (int64_t)(mktime(&parts) + 1) * MS_PER_SECOND - 1;
-        return true;
-    }
-    if (strcmp(text, "today") != 0 &&
-        (!cx_duration_parse(text, &ago_ms, &ignored) || ago_ms <= 0 || ago_ms >= now_ms))
-        return false;
-    *wall_ms = now_ms - ago_ms;
-    return true;
-}
-
-bool cx_time_parse_typed(const char *text, bool is_limit, int64_t *wall_ms, cx_err *err)
-{
-    static const char *const forms[] = {"%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M",
-                                        "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S"};
-
-    for (size_t i = is_limit ? 0 : 1; i < CX_COUNT(forms); i++) {
-        struct tm parts = {.tm_isdst = -1};
-        const char *rest = strptime(text, forms[i], &parts);
-        int day = parts.tm_mday;
-
-        if (rest == NULL || *rest != '\0' || strcspn(text, "-") < strlen("YYYY"))
-            continue;
-        if (i == 0)
-            parts.tm_hour = 23, parts.tm_min = parts.tm_sec = 59;
-        *wall_ms = (int64_t)mktime(&parts) * MS_PER_SECOND + (is_limit ? MS_PER_SECOND - 1 : 0);
-        if (parts.tm_mday == day) /* not February 30 */
-            return true;
-    }
-    return (is_limit && parse_past(text, wall_ms)) || cx_time_parse(text, wall_ms, err) ||
-           cx_hint(err, "write '2026-11-24 09:50'%s in local time, or 2026-11-24T09:50:41Z%s",
-                   is_limit ? " or 2026-11-24" : "",
-                   is_limit ? "; or yesterday; or how long ago, like 3h or 2d" : "");
-}
-
 bool cx_duration_parse(const char *text, int64_t *ms, cx_err *err)
 {
     const char *rest = text;

@@ -8,6 +8,7 @@
 #include "base/io.h"
 #include "base/map.h"
 #include "base/time.h"
+#include "command/at.h"
 #include "command/kit_note.h"
 #include "policy/policy.h"
 #include "repo/home.h"
@@ -282,8 +283,7 @@ bool cx_source_open(const cx_run *run, const cx_config *config, const cx_source_
     }
     if (options->at != NULL && options->latest)
         return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
-    return (options->at == NULL || cx_time_parse_typed(options->at, true, &source->limit_ms, err) ||
-            cx_wrap(err, "--at")) &&
+    return (options->at == NULL || cx_at_parse(run, options->at, &source->limit_ms, err)) &&
            read_identity(folder, need, source, err) && ask_kit(source, err) &&
            open_repos(config, source, err) && read_trusted_key(folder, need, source, err);
 }
@@ -317,6 +317,7 @@ bool cx_source_list(cx_source *source, cx_err *err)
     }
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    cx_at_remark_minute(source->run, source->limit_ms, all);
     /* An empty destination does not tell that one which has failed has no backup. */
     for (size_t i = 0; i < source->count && all->count == 0; i++)
         if (source->places[i].failure.code != 0) {

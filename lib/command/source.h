@@ -30,7 +30,7 @@ typedef struct cx_source_options {
     {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup"},                      \
         {"at", CX_TEXT(type, field.at), "TIME", NULL,                                              \
          "the newest one made up to then: '2026-12-01 12:00' or a day in local time, RFC 3339, "   \
-         "yesterday, or how long ago, like 3h"},                                                   \
+         "'yesterday 14:00', a time from a log, or how long ago, like 3h"},                        \
         {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                  \
          "age identity that opens it; default: identity.txt in the directory `backup` beside the " \
          "configuration"},                                                                         \

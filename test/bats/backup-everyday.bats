@@ -127,6 +127,34 @@ names() {
     assert_output --partial "M ${times[2]}"
 }
 
+@test "--at: yesterday and today are the host's; on a terminal, a time of day that has not come yet is refused" {
+    local time command
+    need faketime
+    for time in '2025-11-30 11:00' '2025-11-30 13:00' '2025-12-01 07:00' '2025-12-01 08:00:20'; do
+        echo "$time" >src/a
+        save_on "$time" >.id
+    done
+    export TZ=EET-2 ASAN_OPTIONS=${ASAN_OPTIONS-}:verify_asan_link_order=0 NO_FAKE_STAT=1 FAKETIME_DONT_FAKE_MONOTONIC=1
+    at_five() { faketime '2025-12-01 17:08' "$@"; }
+    assert_equal "$(at_five cx-backup dump ./src/a --at 'yesterday 14:00')" '2025-11-30 11:00'
+    assert_equal "$(at_five cx-backup dump ./src/a --at 'yesterday 14:00 UTC')" '2025-11-30 13:00'
+    assert_equal "$(at_five cx-backup dump ./src/a --at 'today 9:30')" '2025-12-01 07:00'
+    run -0 --separate-stderr at_five cx-backup dump ./src/a --at 10:00
+    [[ $output == '2025-12-01 07:00' && $stderr == *"--at '2025-12-01 10:00:59'"* ]]
+
+    echo live >src/a
+    for command in 'cx-restore run --path ./src/a --at 23:30' "cx-backup diff --at 'today 17:09'" \
+        'cx-backup survey --kit-dir . --output out --at 23:30 >survey.json'; do
+        run -64 at_five script -qec "$command" /dev/null </dev/null
+        assert_regex "$output" '17:08:.*EET'
+    done
+    assert_equal "$(<src/a)" live
+    run -0 --separate-stderr at_five cx-backup dump ./src/a --at 23:30
+    [[ $output == '2025-12-01 08:00:20' && $stderr == *future*EET* ]]
+    run -0 at_five script -qec "cx-backup dump ./src/a --at '2025-12-01 23:30'" /dev/null </dev/null
+    assert_regex "$output" 'future.*2025-12-01 08:00'
+}
+
 @test "a directory that can't be listed is reported, and no older backup stands in for it" {
     local command spare
     save >.first

@@ -22,6 +22,19 @@ static void time_comes_back(const char *text)
     assert(again_ms == ms || written[0] == '0' || written[0] == '9');
 }
 
+/* Each typed moment is also a limit. */
+static void typed_time_is_sound(const char *text)
+{
+    int64_t limit_ms;
+    int64_t ms;
+    cx_err err;
+    const bool is_limit = cx_time_parse_typed(text, true, &limit_ms, &err);
+
+    assert(is_limit || err.code == CX_INVALID);
+    if (cx_time_parse_typed(text, false, &ms, &err))
+        assert(is_limit);
+}
+
 static void duration_comes_back(const char *text)
 {
     char written[CX_TIME_TEXT_SIZE];
@@ -86,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CX_AUTO(cx_free) char *text = cx_strndup((const char *)data, size);
 
     time_comes_back(text);
+    typed_time_is_sound(text);
     duration_comes_back(text);
     address_is_sound(text);
     base64_comes_back(text);

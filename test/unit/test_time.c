@@ -2,6 +2,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -212,6 +213,102 @@ static void the_clocks_run(void **state)
     assert_true(cx_wall_ms() > 1700000000000);
 }
 
+static void set_zone(const char *zone)
+{
+    setenv("TZ", zone, 1);
+    tzset();
+}
+
+static int64_t read_limit(const char *text)
+{
+    int64_t ms = 0;
+    cx_err err;
+
+    if (!cx_time_parse_typed(text, true, &ms, &err))
+        fail_msg("%s", err.message);
+    return ms;
+}
+
+static void the_times_of_logs_are_read(void **state)
+{
+    static const char *const rows[][2] = {
+        {"2027-01-04 17:06", "2027-01-04T16:06:00.999Z"},
+        {"2027-01-04", "2027-01-04T22:59:59.999Z"},
+        {"2027-01-04T17:06:35Z", "2027-01-04T17:06:35Z"},
+        {"2027-01-04 17:06:35.123 UTC", "2027-01-04T17:06:35.123Z"},
+        {"2027-01-04 17:06:35+01", "2027-01-04T16:06:35.999Z"},
+        {"2027-01-04 17:06:35.123456 -03", "2027-01-04T20:06:35.123Z"},
+        {"2027-01-04 17:06:35,5", "2027-01-04T16:06:35.500Z"},
+        {"2027-01-04T17:06:35+0530", "2027-01-04T11:36:35.999Z"},
+        {"Mon 2027-01-04 17:06:35 PST", "2027-01-05T01:06:35.999Z"},
+        {"Sun 2026-10-25 02:30:00 CEST", "2026-10-25T00:30:00.999Z"},
+        {"Sun 2026-10-25 02:30:00 CET", "2026-10-25T01:30:00.999Z"},
+        {"[04/Jan/2027:17:06:35 +0000]", "2027-01-04T17:06:35.999Z"},
+        {"2027/07/04 17:06:35", "2027-07-04T15:06:35.999Z"},
+        {"[Mon Jan 04 17:06:35.123456 2027]", "2027-01-04T16:06:35.123Z"},
+        {"2027-01-04  7:06:35", "2027-01-04T06:06:35.999Z"},
+        {"270104  7:06:35", "2027-01-04T06:06:35.999Z"},
+        {"Mon Jan  4 17:06:35 UTC 2027", "2027-01-04T17:06:35.999Z"},
+        {"Mon Jan  4 17:06:35 +04 2027", "2027-01-04T13:06:35.999Z"},
+        {"Mon Jan  4 12:06:35 AM UTC 2027", "2027-01-04T00:06:35.999Z"},
+        {"Mon 04 Jan 2027 05:06:35 PM CET", "2027-01-04T16:06:35.999Z"},
+        {"Mon, 04 Jan 2027 17:06:35 +0100", "2027-01-04T16:06:35.999Z"},
+        {"Mon Jan 4 17:06:35 2027 -0330", "2027-01-04T20:36:35.999Z"},
+        {"Tue Feb 29 17:06:35 2028 +0000", "2028-02-29T17:06:35.999Z"},
+    };
+    char text[CX_TIME_TEXT_SIZE];
+
+    (void)state;
+    set_zone("CET-1CEST,M3.5.0,M10.5.0/3");
+    for (size_t i = 0; i < CX_COUNT(rows); i++)
+        if (strcmp(cx_time_text(read_limit(rows[i][0]), text), rows[i][1]) != 0)
+            fail_msg("%s is read as %s", rows[i][0], text);
+    set_zone("IST-5:30");
+    assert_string_equal(cx_time_text(read_limit("2027-01-04 17:06:35.0 IST"), text),
+                        "2027-01-04T11:36:35Z");
+}
+
+static void a_time_without_a_year_is_the_last_such_one(void **state)
+{
+    (void)state;
+    set_zone("UTC");
+    for (time_t days = 0; days < 360; days += 20) {
+        const time_t then = time(NULL) - days * 86400;
+        char text[CX_TIME_TEXT_SIZE];
+
+        strftime(text, sizeof text, "%b %e %H:%M:%S", gmtime(&then));
+        assert_int_equal(read_limit(text) / 1000, then);
+    }
+}
+
+static void a_doubtful_typed_time_is_refused(void **state)
+{
+    static const char *const texts[] = {"",
+                                        "Mon 14:00",
+                                        "yesterday 24:00",
+                                        "14:00 and more",
+                                        "13:00 PM",
+                                        "14",
+                                        "Feb 30 12:00:00",
+                                        "2027-02-29 12:00",
+                                        "2027-01-04 17:06 IST",
+                                        "04/01/2027 17:06",
+                                        "12:00 +1",
+                                        "tomorrow 9:00",
+                                        "2027 17:06",
+                                        "12:00:00.",
+                                        "12:00 2027"};
+    int64_t ms;
+    cx_err err;
+
+    (void)state;
+    set_zone("UTC");
+    for (size_t i = 0; i < CX_COUNT(texts); i++)
+        if (cx_time_parse_typed(texts[i], true, &ms, &err) || err.code != CX_INVALID)
+            fail_msg("'%s' is taken", texts[i]);
+    assert_false(cx_time_parse_typed("14:00", false, &ms, &err));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -223,6 +320,9 @@ int main(void)
         cmocka_unit_test(what_is_no_duration_is_refused),
         cmocka_unit_test(sizes_are_powers_of_1024),
         cmocka_unit_test(the_clocks_run),
+        cmocka_unit_test(the_times_of_logs_are_read),
+        cmocka_unit_test(a_time_without_a_year_is_the_last_such_one),
+        cmocka_unit_test(a_doubtful_typed_time_is_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

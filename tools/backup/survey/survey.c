@@ -259,6 +259,12 @@ static int64_t rank_dump(const struct survey *survey, const cx_stored_backups *s
     return rank;
 }
 
+/* Tells whether the backup was made later in the second of --at, as that of the next run can be. A whole second counts to its end. */
+static bool is_after_fraction(const struct survey *survey, const cx_manifest *manifest)
+{
+    return survey->spec->at_ms % 1000 != 0 && manifest->created_ms > survey->spec->at_ms;
+}
+
 static bool is_better(const struct survey *survey, const json_t *best, int64_t rank, bool opens)
 {
     if (best == NULL)
@@ -316,7 +322,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
                      try_to_open(survey, repo, manifest, &why);
         int64_t rank = rank_backup(backup, manifest);
 
-        if (refusal == TAKEN_BACK)
+        if (refusal == TAKEN_BACK || (manifest != NULL && is_after_fraction(survey, manifest)))
             continue;
         if (opens && manifest->followed_by != NULL && !backup->is_future &&
             !survey->spec->only_newest)

@@ -2,7 +2,7 @@
 #include "backup/common/backup.h"
 #include "backup/kit/kit.h"
 #include "base/io.h"
-#include "base/time.h"
+#include "command/at.h"
 #include "survey.h"
 
 struct survey_options {
@@ -48,8 +48,8 @@ static bool survey_run(cx_run *run, const void *parsed, cx_err *err)
                                .trusted_node_id = option->node_id,
                                .output = option->output};
 
-    if (option->at != NULL && !cx_time_parse_typed(option->at, true, &spec.at_ms, err))
-        return cx_wrap(err, "--at");
+    if (option->at != NULL && !cx_at_parse(run, option->at, &spec.at_ms, err))
+        return false;
     if (!cx_age_read_identities(option->identity != NULL ? option->identity : identity, &identities,
                                 err) ||
         (spec.repos == &own && !kit_repos(option->kit_dir, &own, err)))
