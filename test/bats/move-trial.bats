@@ -115,3 +115,19 @@ END
     run -0 in_move --accept "unit app.service" <<<"$script"
     assert_output "app idle"
 }
+
+@test "trial: a passphrase that was typed gets into the copy" {
+    local script='copy=$PWD/copy scratch=/dev/shm/${scratch##*/} trial_link=$PWD/link timeout=1
+        mkdir "$scratch"
+        touch "$scratch"/{kit,kit.json,survey,survey.json,old-host.json}
+        option[passphrase_file]=$scratch/passphrase
+        echo typed >"$scratch/passphrase"
+        in_copy() { "${@/#\/dev\/shm/$copy}"; }
+        run_in_copy() { in_copy cat "${option[passphrase_file]}"; }
+        has_copy_room() { :; }
+        run_trial
+        cat "$scratch/trial.out"'
+    mkdir copy
+    run -0 in_move <<<"$script"
+    assert_output typed
+}

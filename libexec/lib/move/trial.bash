@@ -100,8 +100,8 @@ has_copy_room() {
 run_trial() {
     local pid words=(--yes --json --timeout "${timeout}s")
     if ${option[force]}; then words+=(--force); fi
+    in_copy mkdir -m 0700 "$scratch" # comes first, because a typed passphrase is handed into it
     hand_in_files
-    in_copy mkdir -m 0700 "$scratch"
     tar -c -C "$scratch" kit kit.json survey survey.json old-host.json | in_copy tar -x -C "$scratch"
     in_copy ln -s "$scratch" "$trial_link"
     (close_inherited && run_in_copy "${words[@]}") </dev/null >"$scratch/trial.out" 2>"$scratch/trial.errors" &
