@@ -20,7 +20,7 @@ watch_way_back() {
         "Environment=PATH=$unit_path" EnvironmentFile=-/etc/default/cx 'ExecStart=-/usr/bin/env caxton move --watch-way-back' \
         '[Install]' WantedBy=multi-user.target | write_public "$way_back_units.service"
     printf '%s\n' '[Path]' "PathChanged=$CX_CONFIG.taken-back" '[Install]' WantedBy=multi-user.target | write_public "$way_back_units.path"
-    tool systemctl enable --quiet --no-reload cx-way-back.{service,path}
+    tool systemctl enable --quiet cx-way-back.{service,path}
     tool systemctl start cx-way-back.path
 }
 
