@@ -245,7 +245,7 @@ prepare_move() {
     set_accepted_aside
     end_run 'done'
     note_gate
-    add_note "This server has the old one's name and ssh host keys now, so your next login needs: ssh-keygen -R ADDRESS"
+    add_note "This server has the old one's name and ssh host keys now. Before your next login, run on your own computer: ssh-keygen -R ADDRESS"
     jq -n --slurpfile state "$recovering" --slurpfile missing "$scratch/missing" --arg rest "$rest" '$state[0]
         | {stage: "prepared", node_id, as_of: first(.backups[] | select(.name == $rest)).created_at, $missing, notes: (.notes + .address_notes // []),
            next: [if $missing == [] then "sudo caxton move --hand-over" else "sudo caxton move" end]}' |

@@ -28,8 +28,9 @@ def explain($trial):
     .what as $what
     | if kind | IN("unit", "container") | not then .
       elif name | IN($trial.fileless[]) then .reason = "it ran on the old host, and has no unit file here"
-      else .reason = ([first($trial.compared[] | select(.what == $what).reason) // .reason, ($trial.logs[$what] // [] | find_errors | join(" "))] - [""]
-                      | join(": "))
+      else "\(name): " as $prefix
+          | ($trial.logs[$what] // [] | find_errors | map(ltrimstr($prefix)) | join("; ")) as $errors
+          | .reason = ([first($trial.compared[] | select(.what == $what).reason) // .reason, $errors] - [""] | join(": "))
       end
     # A service whose unit does not start is not reported as such in a trial.
     | if kind == "service" then . + {alias: .what, what: "dump of \(name)"} else . end;

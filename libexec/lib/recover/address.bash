@@ -62,7 +62,7 @@ offer_new_address() {
         return 0
     elif ${option[new_address]}; then
         if can_ask && ! ${option[yes]} && ! is_dry_run && ! ${option[rehearse]}; then
-            way_out=" If this host will get the old address, answer no, and add --yes"
+            way_out=" If this host will get the old address, answer no, and run the command with --yes, which replaces nothing"
         fi
         say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
     elif [[ -n $files ]]; then
