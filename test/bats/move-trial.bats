@@ -117,7 +117,8 @@ END
 }
 
 @test "trial: a passphrase that was typed gets into the copy" {
-    local script='copy=$PWD/copy scratch=/dev/shm/${scratch##*/} trial_link=$PWD/link timeout=1
+    local script='rm -r "$scratch"
+        copy=$PWD/copy scratch=/dev/shm/${scratch##*/} trial_link=$PWD/link timeout=1
         mkdir "$scratch"
         touch "$scratch"/{kit,kit.json,survey,survey.json,old-host.json}
         option[passphrase_file]=$scratch/passphrase
