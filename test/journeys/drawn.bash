@@ -127,13 +127,14 @@ hand_server_over() {
 
 # validate_result JSON: the last record of a recovery or a move. That of a finished move has the fields of both.
 validate_result() {
-    local result own='{stage, node_id, changed, missing, notes, next, stays_behind, names, addresses, vpn, accepted}'
+    local result own
     result=$(jq -c 'del(.detail, .phase, .run_id, .status, .step, .time)' <<<"$1")
     case $(jq -r .stage <<<"$result") in
         null) validate_schema recover "$result" ;;
         finished)
-            validate_schema move "$(jq -c "$own" <<<"$result")"
-            validate_schema recover "$(jq -c 'del(.stage, .stays_behind, .names, .addresses, .vpn, .accepted)' <<<"$result")"
+            own=$(jq -sc 'map(.properties | keys) | {all: .[0], only: (.[0] - .[1])}' "$CX_ROOT"/share/schemas/{move,recover}.json)
+            validate_schema move "$(jq -c --argjson own "$own" 'with_entries(select(.key | IN($own.all[])))' <<<"$result")"
+            validate_schema recover "$(jq -c --argjson own "$own" 'del(.[$own.only[]])' <<<"$result")"
             ;;
         *) validate_schema move "$result" ;;
     esac
