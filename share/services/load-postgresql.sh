@@ -5,6 +5,8 @@
 # Each database is loaded under a temporary name. When all are complete, one transaction gives them their names, and gives roles
 # the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections; with
 # CX_DISCARD_OLD=1 all such databases are dropped, with `own` those of this load. Databases and roles that the dump does not have stay as they are.
+#
+# With CX_STEP it takes one of the steps of tools/restore/database_steps.h. The side name is closed, so that no backup saves it.
 set -eu
 
 here=$(dirname "$(readlink -f "$0")")
@@ -106,7 +108,7 @@ CREATE TABLE public.loaded (temporary name, name name);
 $(cat "$scratch/loaded.sql")
 CREATE TABLE public.replaced AS
 SELECT oid, datname, datallowconn, left(datname, CASE WHEN octet_length(left(datname, 37)) <= 37 THEN 37 ELSE 9 END) ||
-    to_char(now() AT TIME ZONE 'UTC', '".old-"YYYYMMDD"T"HH24MISS"Z-"') || right('000' || to_hex(oid::bigint), 4) AS old
+    '.old-' || coalesce(nullif('${CX_SUFFIX-}', ''), to_char(now() AT TIME ZONE 'UTC', 'YYYYMMDD"T"HH24MISS"Z"')) || '-' || right('000' || to_hex(oid::bigint), 4) AS old
 FROM pg_database JOIN public.loaded ON datname = name;
 SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true;', datname) FROM public.replaced WHERE datallowconn;
 SQL
@@ -128,11 +130,53 @@ SQL
     sql "$work" --set "unused=$unused" --set "prefix=$prefix" <"$scratch/switch.sql" >"$scratch/notes"
 }
 
+quote_text() {
+    printf "'%s'" "$(printf %s "$1" | sed "s/'/''/g")"
+}
+
+# plan_switch FROM TO ALLOWS_CONNECTIONS: for switch_databases.
+plan_switch() {
+    echo "INSERT INTO public.loaded VALUES ($(quote_text "$1"), $(quote_text "$2"));" >"$scratch/loaded.sql"
+    printf '%s\n' "SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS $3', name) FROM public.loaded \\gexec" >>"$scratch/late.sql"
+}
+
+# put_in_place NAME: makes that database CX_DATABASE.
+put_in_place() {
+    sql "$home" --command "CREATE DATABASE $work TEMPLATE template0" </dev/null
+    plan_switch "$1" "$CX_DATABASE" true
+}
+
+find_kept() {
+    sql "$home" --set "name=$CX_DATABASE" --set "kept=$CX_KEPT" <<'SQL'
+SELECT datname FROM pg_database WHERE NOT datallowconn AND datname = left(:'name', CASE WHEN octet_length(left(:'name', 37)) <= 37 THEN 37 ELSE 9 END)
+    || '.old-' || :'kept' || '-' || right('000' || to_hex(oid::bigint), 4) LIMIT 1;
+SQL
+}
+
 trap finish EXIT
 trap 'exit 143' HUP INT TERM
 find_home
+kept="" side=cx_side_$(printf %s "${CX_DATABASE-}" | cksum | cut -d ' ' -f 1)
+case ${CX_STEP-} in
+    look) kept=$(find_kept) ;;
+    drop | prepare) drop_databases "^$side\$" ;;
+esac
+if [ "${CX_STEP-}" = look ] || [ "${CX_STEP-}" = drop ]; then
+    is_loaded=true home=""
+    echo "${kept:+kept}"
+    exit
+fi
 drop_databases '^cx_load_[0-9a-f]{8}_' # of a load that was killed
-load_databases
+case ${CX_STEP-} in
+    prepare)
+        load_databases
+        plan_switch "${prefix}1" "$side" false
+        echo "${PGCLUSTER-}"
+        ;;
+    switch) put_in_place "$side" ;;
+    back) put_in_place "$(find_kept)" ;;
+    *) load_databases ;;
+esac
 switch_databases
 is_loaded=true
 if [ "${CX_DISCARD_OLD-}" = own ]; then

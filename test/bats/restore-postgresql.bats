@@ -142,6 +142,35 @@ server_state() {
     assert_equal "$(sql postgres -c "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'app'" -c 'DROP DATABASE "shop ""then"""')" 3
 }
 
+@test "cx-restore: two databases and a directory come back together or not at all, and are taken back" {
+    make_host
+    sql postgres -c 'CREATE DATABASE first' -c "CREATE DATABASE \"it's second\""
+    rows() { sql first -c 'TABLE state' && sql "it's second" -c 'TABLE state' && cat src/a; }
+    set_state() {
+        for name in first "it's second"; do sql "$name" -c 'DROP TABLE IF EXISTS state' -c "CREATE TABLE state AS SELECT '$1'::text AS word"; done
+        echo "$1" >src/a
+    }
+    undo() { cx-restore run --repo "$repo" --path "$PWD/src" --database first --database "it's second" "$@"; }
+    set_state saved
+    pg_dumpall --clean --if-exists >all.sql
+    describe_dump "$PWD/all.sql"
+    save
+    set_state deployed
+
+    run -66 undo --database none
+    assert_equal "$(rows | xargs)" "deployed deployed deployed"
+    assert_equal "$(sql postgres -c "SELECT datname FROM pg_database WHERE datname ~ '^cx_'")" ""
+
+    run -0 --separate-stderr undo
+    validate_schema cx-restore-run
+    assert_equal "$(rows | xargs)" "saved saved saved"
+
+    read -ra command < <(jq -r .take_back <<<"$output")
+    cx-restore run "${command[@]:3}"
+    assert_equal "$(rows | xargs)" "deployed deployed deployed"
+    sql postgres <<<"SELECT format('DROP DATABASE %I', datname) FROM pg_database WHERE datname ~ '^(first|it.s second)' \\gexec"
+}
+
 @test "cx-restore --database --as: the copy has no subscription and no user mapping, and the restore names them" {
     make_host
     sql postgres -c 'CREATE DATABASE linked'

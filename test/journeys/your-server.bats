@@ -102,6 +102,18 @@ assert_no_notice() {
     assert_shop_serves 10.0.0.1
 }
 
+@test "your server: a deploy is undone" {
+    local before
+    before=$(date -u +%FT%TZ)
+    on node-1 sh -c 'cd /opt/shop; mkdir 1.4; install /bin/false 1.4/answer; ln -sfT 1.4 current'
+    on node-1 runuser -u shop -- psql -X -d shop -c 'ALTER TABLE cards RENAME card TO number'
+    begin_block node-1 "Undo a deploy" 1 "s/yesterday 14:00/$before/"
+    reply "[y/N]" y
+    end_block node-1
+    assert_shop_serves 10.0.0.1
+    on node-1 test ! -e /opt/shop/1.4
+}
+
 @test "your server: a lost kit is replaced" {
     begin_block node-1 "If the kit is lost"
     for _ in 1 2 3; do reply "passphrase of the kit:" 'another horse'; done

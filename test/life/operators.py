@@ -221,6 +221,18 @@ def restore_directory(cluster, host):
     cluster.run("sudo caxton restore --path /srv/gallery && sudo sha256sum --check /srv/gallery.sums", host)
 
 
+@operator(costs=25, owns="the gallery")
+def undo_deploy(cluster, host):
+    """A deploy changes two directories. One restore undoes it, and the command in its result brings it back."""
+    if "--take-back" not in host.machine.as_user("cx-restore run --help").check().out:
+        raise Skipped("the running release takes no restore back")
+    for name in ["code", "theme"]:
+        add_local_service(cluster, host, name, f"backup: {{paths: [/srv/site/{name}]}}\n", f"date | install -D /dev/stdin /srv/site/{name}/saved")
+    host.machine.as_root("date | tee /srv/site/code/added /srv/site/theme/added").check()
+    cluster.run("back=$(sudo caxton restore --path /srv/site/code --path /srv/site/theme --exact --stop-users | jq -er .take_back)"
+                " && test ! -e /srv/site/code/added && $back && sudo rm /srv/site/code/added /srv/site/theme/added", host)
+
+
 @operator(costs=10)
 def prune(cluster, host):
     cluster.run("sudo cx-backup prune --all-names --keep-last 2 --grace 0s", host)

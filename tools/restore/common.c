@@ -158,7 +158,8 @@ restore_place *restore_add_place(restore_job *job, const char *path)
                              .prefix = "",
                              .parent_fd = -1,
                              .stage_fd = -1,
-                             .earlier_fd = -1};
+                             .earlier_fd = -1,
+                             .earlier_job = job->earlier_job};
     place->named = cx_strdup(place->path);
     return place;
 }

@@ -102,7 +102,8 @@ static bool would_be_stopped(const cx_list *stopped, const json_t *holder)
     CX_AUTO(cx_free) char *bare = cx_strndup(unit, strlen(unit) - strlen(strrchr(unit, '.') ?: ""));
 
     return json_object_get(holder, "user") == NULL &&
-           (cx_list_has(stopped, unit) || cx_list_has(stopped, bare));
+           (cx_list_has(stopped, unit) || cx_list_has(stopped, bare) ||
+            cx_list_has(stopped, json_string_value(json_object_get(holder, "container")) ?: "/"));
 }
 
 /* Returns the holders by their names, as a new reference. */

@@ -46,19 +46,30 @@ bool restore_check_database_name(const char *option, const char *name, size_t mo
                    NAME_BYTES_MAX);
 }
 
-bool restore_find_database_service(const cx_config *config, char **name, cx_err *err)
+bool restore_list_database_services(const cx_config *config, cx_list *names, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *services = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
     const json_t *service;
-    size_t at, count = 0;
+    size_t at;
 
     if (!cx_services_load(config, &services, err))
         return false;
     json_array_foreach (services, at, service)
         if (has_databases(service))
-            cx_buffer_addf(&names, "%s%s", count++ > 0 ? ", " : "",
-                           cx_json_text_or_empty(service, "service"));
+            cx_list_add(names, cx_json_text_or_empty(service, "service"));
+    return true;
+}
+
+bool restore_find_database_service(const cx_config *config, char **name, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list services = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    size_t count;
+
+    if (!restore_list_database_services(config, &services, err))
+        return false;
+    for (count = 0; count < services.count; count++)
+        cx_buffer_addf(&names, "%s%s", count > 0 ? ", " : "", services.items[count]);
     if (count == 0)
         return cx_fail(err, CX_NOT_FOUND,
                        "no service of this host has a dump of PostgreSQL or MariaDB");

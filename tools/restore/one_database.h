@@ -19,6 +19,8 @@ bool restore_is_copy(const restore_one_database *database);
 /* USAGE unless it can be the name of a database, with so many bytes for its server. */
 CX_MUST_CHECK bool restore_check_database_name(const char *option, const char *name,
                                                size_t more_bytes, cx_err *err);
+CX_MUST_CHECK bool restore_list_database_services(const cx_config *config, cx_list *names,
+                                                  cx_err *err);
 /* Finds the host's only service that has dumps of databases; caller owns. */
 CX_MUST_CHECK bool restore_find_database_service(const cx_config *config, char **name, cx_err *err);
 /* Leaves of the fetched streams only job->database. */

@@ -97,7 +97,7 @@ void restore_job_close(restore_job *job)
 /* ---- names beside a place */
 
 /* "20251123T020000Z-1a2b": sorts by time, and no two runs choose the same. */
-static char *make_suffix(void)
+char *restore_make_suffix(void)
 {
     uint16_t random;
     CX_AUTO(cx_free) char *id = NULL;
@@ -107,8 +107,8 @@ static char *make_suffix(void)
     return cx_format("%.16s-%04x", id, random);
 }
 
-/* Whether make_suffix has made it: beside a folder people keep copies with names like NAME.old-2025 themselves. */
-static bool is_suffix(const char *text)
+/* Whether restore_make_suffix has made it: beside a folder people keep copies with names like NAME.old-2025 themselves. */
+bool restore_is_suffix(const char *text)
 {
     const size_t time_size = strlen("20251123T020000Z-");
     int64_t ignored;
@@ -118,6 +118,15 @@ static bool is_suffix(const char *text)
 }
 
 typedef bool each_sibling(const restore_place *place, const char *path, void *arg, cx_err *err);
+
+static bool is_stage_of(const restore_job *job, const char *path)
+{
+    for (; job != NULL; job = job->earlier_job)
+        for (size_t i = 0; i < job->place_count; i++)
+            if (job->places[i].stage != NULL && cx_is_same_file(job->places[i].stage, path))
+                return true;
+    return false;
+}
 
 /* What stands beside the place as NAME.KIND-…. */
 static bool visit_siblings(const restore_place *place, const char *kind, each_sibling *each,
@@ -131,12 +140,14 @@ static bool visit_siblings(const restore_place *place, const char *kind, each_si
     if (directory == NULL)
         return errno == ENOENT ? true : cx_fail_errno(err, "open directory %s", parent);
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;)
-        if (cx_starts_with(entry->d_name, start) && is_suffix(entry->d_name + strlen(start)))
+        if (cx_starts_with(entry->d_name, start) &&
+            restore_is_suffix(entry->d_name + strlen(start)))
             cx_list_take(&found, cx_path_join(parent, entry->d_name));
     if (errno != 0)
         return cx_fail_errno(err, "read directory %s", parent);
     for (size_t i = 0; i < found.count; i++)
-        if (!each(place, found.items[i], arg, err))
+        if (!is_stage_of(place->earlier_job, found.items[i]) &&
+            !each(place, found.items[i], arg, err))
             return false;
     return true;
 }
@@ -253,12 +264,15 @@ bool restore_lock(restore_job *job, cx_err *err)
             return false;
     parent = restore_parent(last->path);
     job->lock = cx_format("%s/.%s.cx-restore.lock", parent, restore_name(last->path));
+    for (const restore_job *other = job->earlier_job; other != NULL; other = other->earlier_job)
+        if (other->lock_fd >= 0 && cx_is_same_file(other->lock, job->lock))
+            return true;
     return cx_make_folders(parent, 0755 | CX_MODE_MASKED, NULL, err) && take_lock(job, err);
 }
 
 bool restore_make_stages(restore_job *job, cx_err *err)
 {
-    CX_AUTO(cx_free) char *suffix = make_suffix();
+    CX_AUTO(cx_free) char *suffix = restore_make_suffix();
 
     if (job->lock == NULL && !restore_lock(job, err))
         return false;

@@ -1,4 +1,5 @@
-/* cx-restore: what its commands share. run.c takes these steps in order. Behind each stands what a crash in it leaves.
+/* cx-restore: what its commands share. part.c has these steps, and run.c or together.c takes them in order.
+ * Behind each stands what a crash in it leaves.
  *
  * 1. Choose the backup (source.c). Nothing has changed.
  * 2. Lay out the places (layout.c). At most a description and the files that it names, which the host lacked, are installed.
@@ -98,6 +99,7 @@ typedef struct restore_place {
     char *old;     /* where the old one was moved; NULL: there was none */
     char *earlier; /* the stage of a restore that was cut off; NULL: none */
     int earlier_fd;
+    const restore_job *earlier_job; /* as in its job */
 } restore_place;
 
 extern const char restore_mark_name[], restore_merge_name[];
@@ -112,6 +114,8 @@ bool restore_has_size_of_database(int64_t size);
 typedef struct restore_job {
     const cx_config *config;
     restore_backup *backup;
+    const restore_job
+        *earlier_job;   /* of the same call, whose stages and lock may be in the same directory */
     cx_list components; /* that are restored */
     const char *glob;   /* only these paths; NULL: all */
     bool is_literal;    /* the glob is a path, whatever signs it has */
@@ -195,6 +199,9 @@ CX_MUST_CHECK bool restore_hold_parent(restore_place *place, cx_err *err);
 CX_MUST_CHECK bool restore_hold_stage(restore_place *place, const char *stage, cx_err *err);
 /* Replaces the paths of held folders in a message by those that people know. */
 void restore_explain(const restore_job *job, cx_err *err);
+/* Returns what follows NAME.old- and NAME.new-; caller owns. */
+char *restore_make_suffix(void);
+bool restore_is_suffix(const char *text);
 /* Keeps other restores out of the places. */
 CX_MUST_CHECK bool restore_lock(restore_job *job, cx_err *err);
 /* Sets `earlier` of each place. */
@@ -284,6 +291,7 @@ char *restore_format_command(const restore_job *job, const char *option, const c
 
 /* ---- result.c */
 
+size_t restore_count_replaced(const restore_job *job);
 /* Lists the first files that a job in place is going to replace, once they are compared. */
 void restore_list_replaced(const restore_job *job, cx_list *paths);
 /* Returns those of them that were not spared in the end, as a new reference. */
@@ -400,8 +408,8 @@ CX_MUST_CHECK bool restore_run_last_command(const cx_run *run, const restore_job
 /* ---- writers.c */
 
 /* Waits until no backup reads the service's data, and keeps the next one out while *lock_fd is open. */
-CX_MUST_CHECK bool restore_await_backup(const cx_run *run, const restore_job *job, int *lock_fd,
-                                        cx_err *err);
+CX_MUST_CHECK bool restore_await_backup(const cx_run *run, const cx_config *config,
+                                        const char *name, int *lock_fd, cx_err *err);
 /* Appends the description's units, and those of `backup.stop` that run or start at boot. */
 void restore_list_writers(const json_t *service, cx_list *units);
 

@@ -37,7 +37,7 @@ static void remark_withheld(const cx_run *run, const restore_job *job)
                   job->withheld.total - RESTORE_REMARKS_MAX, CX_FAULTS_MAX);
 }
 
-static size_t count_replaced(const restore_job *job)
+size_t restore_count_replaced(const restore_job *job)
 {
     size_t unchanged = restore_count_unchanged(&job->present);
 
@@ -109,8 +109,8 @@ json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *l
         (json_int_t)discarded, "missing_count", (json_int_t)restore_count_missing(job->backup),
         "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
         (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
-        withheld_to_json(job), "replaced_count", (json_int_t)count_replaced(job), "unchanged_count",
-        (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
+        withheld_to_json(job), "replaced_count", (json_int_t)restore_count_replaced(job),
+        "unchanged_count", (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
         (json_int_t)restore_count_adjusted(&job->present), "fetched_bytes",
         (json_int_t)job->present.fetched_bytes, "left_out", left_out, "lacking_count",
         (json_int_t)restore_count_lacks(left_out), "ids", cx_host_view_ids(&job->backup->view),
@@ -163,7 +163,7 @@ static void remark_on_path(const cx_run *run, const restore_job *job, const json
     if (entry != NULL && entry->kind == CX_TAR_LINK && real != NULL)
         cx_remark(run, "%s is only a link; for what it leads to, restore %s", path, real);
     else if (job->present.fetched_bytes == 0 &&
-             count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
+             restore_count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
              restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
              json_object_size(job->added.sizes) + job->added.spared_count == 0)
         cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "

@@ -413,7 +413,8 @@ bool restore_replace_service(const cx_run *run, restore_job *job, const restore_
     CX_AUTO(cx_list_free) cx_list dumps = {0};
     cx_err failure;
 
-    if (!restore_await_backup(run, job, &lock_fd, err))
+    if (!restore_await_backup(run, job->config, cx_json_text_or_empty(job->service, "service"),
+                              &lock_fd, err))
         return false;
     if (!restore_is_copy(&job->database)) /* no application knows the copy */
         restore_list_writers(job->service, &units);

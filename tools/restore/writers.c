@@ -25,15 +25,15 @@ static bool has_units_to_resume(const cx_config *config, const char *service)
     return json_object_get(note, "limit_ms") != NULL;
 }
 
-bool restore_await_backup(const cx_run *run, const restore_job *job, int *lock_fd, cx_err *err)
+bool restore_await_backup(const cx_run *run, const cx_config *config, const char *name,
+                          int *lock_fd, cx_err *err)
 {
-    const char *name = cx_json_text_or_empty(job->service, "service");
     const int64_t until_ms = cx_now_ms() + restore_step_ms(run, BACKUP_MS);
     int64_t guard_ms = 0;
 
     for (bool has_told = false; !cx_interrupted(); poll(NULL, 0, LOOK_MS)) {
-        if (cx_service_lock_data(job->config, name, 0, lock_fd, err)) {
-            if (!has_units_to_resume(job->config, name) || (guard_ms += LOOK_MS) > GUARD_MS)
+        if (cx_service_lock_data(config, name, 0, lock_fd, err)) {
+            if (!has_units_to_resume(config, name) || (guard_ms += LOOK_MS) > GUARD_MS)
                 return true;
             cx_fd_close(lock_fd);
         } else if (err->code != CX_BUSY) {

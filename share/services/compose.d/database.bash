@@ -240,17 +240,23 @@ load_one_postgresql() (
 
 # load_one_mariadb NAME SUFFIX: MariaDB can't rename a database, so the one that is replaced is dumped first.
 load_one_mariadb() {
-    local old=/var/backups/${project:-$engine}-$service.$2.sql names end
+    local place=/var/backups/${project:-$engine}-$service names end
+    local old=$place.$2.sql kept=$place.old-${CX_KEPT-}.sql
+    case ${CX_STEP-} in
+        look) if [[ -f $kept ]]; then echo kept; fi ;;&
+        look | drop | prepare) return 0 ;;
+        back) exec <"$kept" ;;
+    esac
     names=$(inside sql <<<'SHOW DATABASES')
     if ! grep -qxF -- "$1" <<<"$names"; then
         old=""
     elif [[ -n ${CX_ONLY_NEW-} ]]; then
         fail "there is a database $1 already: choose another name, or drop it first" 73
-    elif ! (umask 077 && limit=24h inside save "$1" </dev/null >"$old" && sync "$old"); then
-        rm -f "$old"
+    elif ! (umask 077 && limit=24h inside save "$1" </dev/null >"$place.part" && sync "$place.part" && mv -T "$place.part" "$old" && sync /var/backups); then
+        rm -f "$place.part"
         fail "no database was replaced: the present $1 can't be saved first" 74
     fi
-    if ! end=$({ LC_ALL=C sed '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed' ]]; then
+    if ! end=$({ LC_ALL=C sed '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed'* ]]; then
         { echo "DROP DATABASE IF EXISTS \`${1//\`/\`\`}\`;" && cat "${old:-/dev/null}"; } | limit=24h inside sql >/dev/null ||
             fail "the dump is loaded only in part${old:+; the old database is in $old}" 74
         fail "the dump does not load${old:+; the old database was put back from $old}" 65
@@ -272,7 +278,7 @@ load_one_database() {
 
 do_load() {
     local suffix first=""
-    suffix=old-$(date -u +%Y%m%dT%H%M%SZ)
+    suffix=old-${CX_SUFFIX:-$(date -u +%Y%m%dT%H%M%SZ)}
     parse_database "$@"
     if [[ $engine == docker ]]; then
         command -v docker >/dev/null || fail "this host lacks Docker: sudo apt install docker.io docker-cli docker-compose" 69
@@ -280,6 +286,7 @@ do_load() {
     fi
     if [[ -z $project && -n $unit ]]; then container=$service switch_container start; fi # only then does the container exist
     IFS= read -r first || true
+    [[ -z ${CX_STEP-} ]] || first="-- One database: $CX_DATABASE" # see tools/restore/database_steps.h
     if [[ $first == "-- One database: "* ]]; then
         load_one_database "${first#*: }" "$suffix"
         return

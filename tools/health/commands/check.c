@@ -17,6 +17,7 @@
 #include "health/checks/watchers.h"
 #include "health/summary/summary.h"
 #include "runs/client.h"
+#include "service/notes.h"
 #include "service/old_copies.h"
 #include "silence.h"
 
@@ -254,6 +255,8 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     json_t *warnings = has_summary ? health_list_task_warnings(session->config) : NULL;
     CX_AUTO(cx_json_free)
     json_t *old_copies = has_summary ? cx_old_copies_list(session->config) : NULL;
+    CX_AUTO(cx_json_free)
+    json_t *restore = has_summary ? cx_note_read(session->config, CX_RESTORE_NOTE, "") : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
@@ -262,6 +265,7 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
                            .kit_path = kit_path,
                            .task_warnings = warnings,
                            .old_copies = old_copies,
+                           .restore = restore,
                            .has_needless_ports =
                                has_summary &&
                                health_has_needless_ports(session->config, session->cluster),

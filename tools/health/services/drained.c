@@ -15,8 +15,10 @@ enum { NOTE_MAX = 64 };
 static bool is_quiet(const cx_config *config, const char *service)
 {
     CX_AUTO(cx_json_free) json_t *until_seconds = cx_note_read(config, service, "/quiet-until");
+    CX_AUTO(cx_json_free) json_t *restore = cx_note_read(config, CX_RESTORE_NOTE, "");
 
-    return cx_wall_ms() / 1000 < json_integer_value(until_seconds);
+    return cx_wall_ms() / 1000 < json_integer_value(until_seconds) ||
+           cx_wall_ms() < cx_json_time_or_zero(restore, "quiet_until");
 }
 
 bool service_is_any_out(const cx_config *config, const json_t *services)

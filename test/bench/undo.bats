@@ -1,0 +1,28 @@
+#!/usr/bin/env bats
+# The machine of the benchmark undo. Writes lines of JSON to $FIGURES.
+# shellcheck disable=SC2016 # scripts for the machines
+
+load ../journeys/journey
+
+setup_file() {
+    begin_journey 1
+    put_off_timers node-1
+    make_cluster 1
+}
+
+read_clock() { # PROPERTY
+    on node-1 systemctl show --value --property "$1TimestampMonotonic" shop
+}
+
+@test "the stop for ten files among 1 GB" {
+    on node-1 bash -ec 'for part in {0..99}; do mkdir -p /srv/shop/$part; head -c 10000000 /dev/urandom | split -d -b 100000 - /srv/shop/$part/; done
+        printf "[Service]\nWorkingDirectory=/srv/shop\nExecStart=sleep infinity\n" >/etc/systemd/system/shop.service
+        systemctl start shop
+        cx-backup create --quiet --path /srv/shop --repo /srv/backups; sync'
+    for _ in 1 2 3; do
+        on node-1 bash -ec 'for part in {0..9}; do echo deployed >>/srv/shop/$part/00; done'
+        run -0 --separate-stderr as_user node-1 'sudo caxton restore --repo /srv/backups --path /srv/shop --exact --stop-users'
+        assert_json '[.replaced_count, .stopped]' '[10,["the unit shop.service"]]'
+        echo "{\"stopped_us\": $(($(read_clock ActiveEnter) - $(read_clock ActiveExit)))}" >>"$FIGURES"
+    done
+}
