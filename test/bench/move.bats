@@ -66,6 +66,9 @@ recover_by_hand() {
 
 @test "a move beside a recovery, and a move of five times the files" {
     build_parts
+    # Only the ports 80 and 443 are passed on, so the visitor of the old address orders there.
+    echo 'server { listen 80 default_server; location = / { return 200; } location / { proxy_pass http://127.0.0.1:8090; } }' |
+        on node-1 bash -ec 'cat >/etc/nginx/conf.d/plain.conf; systemctl reload nginx'
     add_bulk node-1 1 1
     add_history
     on node-1 bash -ec 'echo "server { listen 80; server_name ~^[0-9.]+$; location / { proxy_pass http://127.0.0.1:8090; } }" \
