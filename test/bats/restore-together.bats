@@ -132,3 +132,47 @@ id_of() {
     check() { [[ $1 == crashed ]] || assert_equal "$(state)" "$deployed"; }
     CRASH_CALLS="rename renameat" crash_at_every_step prepare take_back check
 }
+
+@test "a restore that fails between two parts names the command that takes it back" {
+    deploy
+    answer() {
+        until grep -qs 'Go on' screen; do sleep 0.1; done
+        rm www/shared/settings && mkdir -p www/shared/settings/in-the-way && echo y
+    }
+    export -f answer
+    run ! bash -c "timeout 60 bash -c answer | script -qfec 'cx-restore run --path $WWW/site --path $WWW/shared' screen"
+    assert_equal "$(<www/site/index)" saved
+
+    [[ $output =~ --take-back\ ([0-9a-zA-Z-]+) ]]
+    cx-restore run --take-back "${BASH_REMATCH[1]}"
+    assert_equal "$(<www/site/index)" deployed
+}
+
+@test "root's restore that may stop the users does not go on without its notes" {
+    ((EUID == 0)) || skip "only root stops units"
+    deploy
+    mkdir -p data-services/cx-restore.data.lock
+
+    run ! undo --stop-users
+    assert_equal "$(state)" "$deployed"
+}
+
+@test "the name of a working directory adds no line to the facts about processes" {
+    mkdir -p $'a\n/proc/1/comm:forged'
+    cd $'a\n/proc/1/comm:forged'
+    # shellcheck disable=SC2016 # a script for the inner shell
+    run -0 env work="$BATS_TEST_TMPDIR" bash -c 'apply() { :; }; eval "$(sed -n "/^list_processes()/,/^}/p" "$1")"; list_processes' - \
+        "$BATS_TEST_DIRNAME/../../libexec/lib/restore-users"
+    assert_line --regexp '/cwd:.*/a /proc/1/comm:forged$'
+    refute_line /proc/1/comm:forged
+}
+
+@test "a unit whose stop spreads through a target is among the users, so that it is started again" {
+    printf '%s\nActiveState=active\n\n' $'Id=web.service\nWorkingDirectory=/srv/shop\nRequiredBy=shop.target' \
+        $'Id=shop.target\nConsistsOf=web.service mail.service' Id=mail.service >units
+
+    run -0 jq -c -L "$BATS_TEST_DIRNAME/../../libexec/lib/jq" --rawfile units units 'include "restore_users";
+        find_users({$units, processes: "", containers: [], sockets: "", mariadb: "", own_pid: "1"}) | map(.unit)' \
+        <<<'{"paths": ["/srv/shop"], "databases": [], "units": []}'
+    assert_output '["mail.service","web.service"]'
+}

@@ -67,6 +67,8 @@ bool restore_outage_open(restore_outage *outage, const char *command, cx_err *er
     if (!cx_service_lock_data(outage->config, "cx-restore", 0, &outage->lock_fd, err)) {
         if (err->code == CX_BUSY)
             return cx_fail(err, CX_BUSY, "another restore is at work");
+        if (outage->may_stop && geteuid() == 0)
+            return cx_hint(err, "a restore notes there what it stops; nothing was restored");
         cx_remark(outage->run, "nothing is stopped, and no command takes this restore back: %s",
                   err->message);
         return true;

@@ -1,5 +1,5 @@
-/* cx-restore: what its commands share. part.c has these steps, and run.c or together.c takes them in order.
- * Behind each stands what a crash in it leaves.
+/* cx-restore: what its commands share. part.c has these steps, and run.c takes them in order for a part alone.
+ * Behind each stands what a crash in it leaves. together.h has steps of its own in place of 5 to 7: there the databases come first.
  *
  * 1. Choose the backup (source.c). Nothing has changed.
  * 2. Lay out the places (layout.c). At most a description and the files that it names, which the host lacked, are installed.

@@ -276,6 +276,20 @@ static bool has_way_back(const struct together *together)
     return together->outage.note != NULL && !together->option.discard_old;
 }
 
+static void remark_way_back(const struct together *together)
+{
+    CX_AUTO(cx_free) char *command = restore_way_back_command(id_of(together));
+
+    if (has_way_back(together))
+        cx_remark(together->run, "to take this restore back: %s", command);
+}
+
+static bool fail_finish(const struct together *together, cx_err *err)
+{
+    remark_way_back(together);
+    return cx_wrap(err, "the data is restored");
+}
+
 static bool save_way_back(const struct together *together, cx_err *err)
 {
     return !has_way_back(together) ||
@@ -365,11 +379,15 @@ static bool switch_parts(struct together *together, cx_err *err)
         if (is_database ? switch_database(together, part, err) : switch_files(together, part, err))
             continue;
         restore_explain(&part->job, err);
+
         /* A loader that fails by itself puts its database back. */
-        return restore_outage_fail(outage, i > 0 || !is_database || err->code != CX_UNAVAILABLE,
-                                   err);
+        const bool has_changed = i > 0 || !is_database || err->code != CX_UNAVAILABLE;
+
+        if (has_changed || outage->is_resumed)
+            remark_way_back(together); /* the same command may fail again and again */
+        return restore_outage_fail(outage, has_changed, err);
     }
-    return restore_outage_end(outage, err);
+    return restore_outage_end(outage, err) || fail_finish(together, err);
 }
 
 /* ---- 6: the end */
@@ -392,15 +410,6 @@ static bool finish_parts(struct together *together, cx_err *err)
         if (!restore_part_finish(together->run, &together->parts[i], err))
             return false;
     return true;
-}
-
-static bool fail_finish(const struct together *together, cx_err *err)
-{
-    CX_AUTO(cx_free) char *command = restore_way_back_command(id_of(together));
-
-    if (has_way_back(together))
-        cx_remark(together->run, "to take this restore back: %s", command);
-    return cx_wrap(err, "the data is restored");
 }
 
 /* Returns what had worked on this host when the rest of it was saved; NULL: that is not known. */

@@ -103,11 +103,11 @@ def runner($facts):
 
 def is_running: .ActiveState | IN("active", "activating", "reloading");
 
-# A stop spreads to the units that depend on this one, but a start does not.
+# A stop spreads to the units that depend on this one, but a start does not. A target only passes it on: its start would start more.
 def with_dependents($units):
     def grow: ([.[], ($units[.[]] | objects | listed(["TriggeredBy", "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf"]) | select($units[.] | is_running))]
         | unique) as $all | if $all == . then . else $all | grow end;
-    [.] | grow;
+    [.] | grow | map(select(endswith(".target") | not));
 
 def users_for($facts; $spared):
     . as $owner | [$facts.containers[] | select(.Id == $owner)] as [$container]
