@@ -77,6 +77,13 @@ id_of() {
     assert_equal "$(state)" "$saved"
 }
 
+@test "a terminal says nothing of restoring before the answer, and names only the paths that were asked for" {
+    echo deployed | tee www/site/{index,added,more} >/dev/null
+    run -0 script -qec "cx-restore run --path $WWW/site --path $WWW/shared --exact" /dev/null <<<y
+    assert_output --regexp "fetching.*moves aside 2 files.*Go on.*Restored and verified"
+    refute_output --regexp "restoring|in no backup|0 of them|  in $WWW"
+}
+
 @test "restores of the same files are taken back in the order of a stack" {
     deploy
     first=$(undo | id_of)

@@ -101,7 +101,7 @@ static bool stage_folders(const cx_run *run, restore_job *job, cx_err *err)
 {
     const int64_t missing = restore_count_missing(job->backup);
 
-    job->progress = cx_progress_start(job->progress_kind, "restoring",
+    job->progress = cx_progress_start(job->progress_kind, job->is_asked ? "fetching" : "restoring",
                                       job->present.fetched_file_bytes, cx_now_ms());
     if (!restore_make_stages(job, err))
         return false;

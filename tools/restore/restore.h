@@ -152,6 +152,7 @@ typedef struct restore_job {
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     const char *progress_kind; /* as cx_progress_start */
+    bool is_asked;             /* a plan and a question come before anything is replaced */
     cx_progress progress;
     cx_list databases;        /* restored ones, by their path in the stage */
     const char *bad_database; /* the item of `databases` that has stopped the restore; else NULL */

@@ -200,6 +200,7 @@ static bool fetch_part(struct together *together, restore_part *part, cx_err *er
 {
     CX_AUTO(cx_json_free) json_t *database = json_object();
 
+    part->job.is_asked = together->outage.is_asked && !together->run->dry_run;
     if (part->dumps.path == NULL && /* else the search has fetched it */
         !(restore_part_compare(together->run, part, err) &&
           (together->run->dry_run || restore_part_fetch(together->run, part, err))))

@@ -39,10 +39,10 @@ char *restore_describe_parts(const restore_part *parts, size_t count)
         cx_add_for_people(&text, name);
         cx_buffer_addf(&text, ", as of %s", write_time(part, (char[CX_TIME_TEXT_SIZE]){0}));
         if (!part->job.database.is_chosen)
-            cx_buffer_addf(&text, ": %zu %s", replaced,
+            cx_buffer_addf(&text, "\n    %zu %s", replaced,
                            replaced == 1 ? "file differs" : "files differ");
         if (added != NULL)
-            cx_buffer_addf(&text, "; it moves away %s", added);
+            cx_buffer_addf(&text, "\n    --exact moves aside %s", added);
         cx_buffer_add_text(&text, "\n");
     }
     return cx_buffer_take_text(&text);
