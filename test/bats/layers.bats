@@ -9,6 +9,7 @@ setup() {
     add_source lib/base/user.c 'int become(void) { return setuid(1) + (int)syscall(SYS_setgroups, 0, 0); }'
     add_source tools/starter/main.c 'int become(void); int main(void) { return become() + setresuid(1, 1, 1); }'
     add_source tools/other/main.c 'int become(void); int main(void) { return become() + (int)getuid(); } /* not setuid(1) */'
+    add_source tools/restore/swap.c 'int swap(void) { return 0; }'
 }
 
 # add_source FILE TEXT…: writes the lines, and compiles them.
@@ -60,4 +61,13 @@ layers() {
     for word in "${words[@]}"; do
         assert_line --partial "tools/other/words.h:1: must not use $word:"
     done
+}
+
+@test "layers: the files of cx-restore must not call each other in a circle" {
+    add_source tools/restore/run.c 'int swap(void); int run(void) { return swap(); }'
+    run -0 layers
+
+    add_source tools/restore/swap.c 'int run(void); int swap(void) { return run(); }'
+    run -1 layers
+    assert_output --partial tools/restore/swap.c
 }
