@@ -18,6 +18,7 @@ declare -gA run_elsewhere=(
     ["doc/reference/jobs.md"]=test/services/cron-line.bats
     ["doc/reference/members.md"]=test/journeys/members.bats
     ["doc/reference/applications.md"]=test/journeys/wordpress.bats
+    ["doc/reference/moves.md"]=test/journeys/move-worse.bats
     ["doc/reference/databases.md"]=test/journeys/databases.bats
     ["doc/reference/recovery.md"]=test/journeys/recover.bats
     ["doc/reference/services.md"]=test/journeys/backup-stop.bash
