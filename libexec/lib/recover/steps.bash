@@ -123,7 +123,7 @@ put_files_back           host     own     -        -               put the files
     keeps all packages until .packages, .inventory.debconf               # the other packages
     keeps choices until .inventory | .CA, .file, .enabled, .masked, .resolver  # what the team had switched off, or told Debian's programs
 restore_mounts           host     own     -        -               mount shares and directories
-take_new_address         host     own     -        replaces_values put this host's address into the settings
+take_new_address         host     folded  -        replaces_values put this host's address into the settings
 keep_sysctl_conf         host     folded  -        -               keep /etc/sysctl.conf in force
 restore_login            host     own     -        -               try and restore the settings of the login
     keeps settings of sshd
