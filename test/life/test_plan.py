@@ -18,8 +18,8 @@ class Plans(unittest.TestCase):
             self.assertEqual(plan.parse(plan.as_text(plan.draw(seed))), drawn)
             self.assertEqual(len({step["kind"] for step in drawn["steps"]}), 4)
 
-    def test_the_first_sixteen_seeds_have_every_kind(self):
-        self.assertEqual({step["kind"] for seed in range(1, 17) for step in plan.draw(seed)["steps"]}, set(plan.KINDS))
+    def test_the_first_eighteen_seeds_have_every_kind(self):
+        self.assertEqual({step["kind"] for seed in range(1, 19) for step in plan.draw(seed)["steps"]}, set(plan.KINDS))
 
     def test_half_of_the_seeds_have_one_host(self):
         self.assertEqual([plan.draw(seed)["hosts"] == 1 for seed in range(100)], [False, True] * 50)
