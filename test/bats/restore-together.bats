@@ -67,7 +67,7 @@ id_of() {
     deploy
     run -66 undo --path "$WWW/none"
     run -64 undo --target copy
-    run -64 script -qec "cx-restore run --path $WWW/site --path $WWW/shared" /dev/null <<<n
+    run -75 script -qec "cx-restore run --path $WWW/site --path $WWW/shared" /dev/null <<<n
     assert_output --regexp "$WWW/site, as of 20.*1 file.*Go on"
     assert_equal "$(state)" "$deployed"
 

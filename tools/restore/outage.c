@@ -167,7 +167,7 @@ bool restore_outage_confirm(const restore_outage *outage, const char *plan, cx_e
         fputc('\n', stderr);
     answer[strcspn(answer, " \r\n")] = '\0';
     return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0 ||
-           cx_fail(err, CX_USAGE, "the answer is not yes, so nothing was changed");
+           cx_fail(err, CX_BUSY, "not confirmed: nothing was changed");
 }
 
 /* ---- the stop and the start */

@@ -34,7 +34,7 @@ void restore_outage_close(restore_outage *outage);
 CX_MUST_CHECK bool restore_outage_save(restore_outage *outage, cx_err *err);
 /* Sets `users`. scope is the question of restore-users. */
 CX_MUST_CHECK bool restore_outage_find(restore_outage *outage, const json_t *scope, cx_err *err);
-/* Shows `plan` and the users on a terminal, and asks. USAGE: the answer is no. */
+/* Shows `plan` and the users on a terminal, and asks. BUSY: the answer is no. */
 CX_MUST_CHECK bool restore_outage_confirm(const restore_outage *outage, const char *plan,
                                           cx_err *err);
 /* Waits for the backups of these services, notes the users, and stops them. */
