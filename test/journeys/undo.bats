@@ -216,3 +216,34 @@ kill_after_database() {
     on node-1 env -C / runuser -u shop -- psql -c 'SELECT name FROM products'
     assert_equal "$(visit shop | grep -o '...$')" 502
 }
+
+@test "undo: databases in containers go back and forth, and of a Compose project only the others are stopped" {
+    local saved started name
+    import_web node-1
+    import_postgresql node-1
+    import_mariadb node-1
+    start_shop node-1
+    on node-1 install -d -o 999 /srv/wiki
+    on node-1 docker run --detach --name wiki --user 999 --network none -v /srv/wiki:/var/lib/mysql \
+        -e MARIADB_ROOT_PASSWORD=word -e MYSQL_DATABASE=wiki -e MYSQL_USER=wiki -e MYSQL_PASSWORD=word blog/store
+    wait_until 120 on node-1 docker exec wiki grep -x mariadbd /proc/1/comm
+    wiki_sql() { on node-1 docker exec wiki mariadb -N -u root -pword wiki -e "$1"; }
+    wait_until 60 wiki_sql 'CREATE TABLE pages AS SELECT 1 AS id'
+    shop_sql node-1 'INSERT INTO uploads VALUES (1)'
+    as_user node-1 'sudo caxton service discover --add --yes' >&2
+    wait_until 60 on node-1 systemctl is-active compose-project@shop
+    as_user node-1 'sudo caxton backup now' >&2
+    saved=$(date -u +%FT%T.%3NZ)
+    shop_sql node-1 'UPDATE uploads SET name = 2'
+    wiki_sql 'UPDATE pages SET id = 2'
+    started=$(on node-1 docker inspect --format '{{.State.StartedAt}}' shop-db-1 wiki)
+
+    for name in "--path /home/ops/site --database shop --service shop" "--database wiki"; do
+        run -0 --separate-stderr as_user node-1 "sudo caxton restore $name --at $saved --stop-users"
+        [[ $name != *shop ]] || assert_json .stopped '["the container shop-web-1"]'
+        assert_equal "$(($(shop_sql node-1 'TABLE uploads') + $(wiki_sql 'SELECT id FROM pages')))" 3
+        as_user node-1 "$(jq -r .take_back <<<"$output")"
+        assert_equal "$(shop_sql node-1 'TABLE uploads') $(wiki_sql 'SELECT id FROM pages')" "2 2"
+    done
+    assert_equal "$(on node-1 docker inspect --format '{{.State.StartedAt}}' shop-db-1 wiki)" "$started"
+}

@@ -227,11 +227,23 @@ static bool stops_only_service(const restore_options *option)
     return option->paths.count == 0 && !option->stop_users;
 }
 
+static bool has_server_on_host(const json_t *service)
+{
+    const char *name;
+    json_t *stream;
+
+    json_object_foreach (restore_streams_of(service), name, stream)
+        if (restore_find_loader(stream) != NULL)
+            return true;
+    return false;
+}
+
 static bool find_users(struct together *together, cx_err *err)
 {
     const restore_options *option = &together->option;
     CX_AUTO(cx_list_free) cx_list units = {0};
-    json_t *scope = together->scope = json_pack("{s:[], s:[]}", "paths", "databases");
+    json_t *scope = together->scope =
+        json_pack("{s:[], s:[], s:[]}", "paths", "databases", "container_databases");
 
     for (size_t i = 0; i < together->count; i++) {
         restore_job *job = &together->parts[i].job;
@@ -242,7 +254,9 @@ static bool find_users(struct together *together, cx_err *err)
         }
         restore_list_writers(job->service, &units);
         if (!stops_only_service(option))
-            json_array_append_new(json_object_get(scope, "databases"),
+            json_array_append_new(json_object_get(scope, has_server_on_host(job->service)
+                                                             ? "databases"
+                                                             : "container_databases"),
                                   cx_json_text(restore_name(job->database.name)));
     }
     json_object_set_new(scope, "units", cx_json_texts(&units));

@@ -1,6 +1,7 @@
 # The rules of restore-users: who uses the files and databases of a restore, and whether all works afterwards.
 #
-# The question has `paths` and `databases` that are replaced, whether PHP is among those files, and the `units` that a service file names.
+# The question has `paths`, `databases` and `container_databases` that are replaced, whether PHP is among those files, and
+# the `units` that a service file names.
 # A user is {name, unit} or {name, container, engine, project}, with a name for people. It may have:
 #
 #   user                 whose own systemd has the unit
@@ -47,16 +48,17 @@ def listed($keys): .[$keys[]] // "" | splits(" ") | select(. != "") | fromjson? 
 # ---- who is connected
 
 # Gives "ADDRESS:PORT" for each client by TCP, and {pid} for each process of a server that has a client by a socket.
-def connections($facts; $databases):
-    ($facts.processes | to_entries[] | .key as $pid | select(.value.comm == "postgres").value.cmdline[0] // ""
+def connections($facts; $question):
+    ($facts.processes | to_entries[] | .key as $pid | .value | select(.comm == "postgres")
+     | $question[if .owner | IN($facts.containers[].Id) then "container_databases" else "databases" end] as $databases | .cmdline[0] // ""
      | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))") | select(.database | IN($databases[]))
      | if .address then "\(.address):\(.port)" else {$pid} end),
-    ($facts.mariadb | rows / "\t" | select(.[0] | IN($databases[]))[1]
+    ($facts.mariadb | rows / "\t" | select(.[0] | IN($question.databases[]))[1]
      | if contains(":") then . else {pid: ($facts.processes | to_entries[] | select(.value.comm | IN("mariadbd", "mysqld")).key)} end);
 
-def connected_owners($facts; $databases):
+def connected_owners($facts; $question):
     [$facts.sockets | rows | {words: [splits(" +")], pids: [scan("pid=([0-9]+)")[0]]}] as $sockets
-    | [connections($facts; $databases)] | unique[]
+    | [connections($facts; $question)] | unique[]
     | if type == "object" then
           .pid as $server | [$sockets[] | select(.words[0] != "tcp" and any(.pids[]; . == $server)).words[6]] as $peers
           | $sockets[] | select(.words[4] | IN($peers[])) | $facts.processes[.pids[]].owner
@@ -132,7 +134,7 @@ def find_users($texts):
     . as $question | ($texts | .processes |= read_processes | .units |= read_units) as $facts
     | [spared_owners($facts),
        ($facts.units[] | select(.DefaultDependencies == "no" or (.ExecStart // "" | test("(docker|podman)[- ]compose"))).Id)] as $spared
-    | [process_owners($facts; $question), unit_owners($facts; .paths), container_owners($facts; .paths), connected_owners($facts; .databases),
+    | [process_owners($facts; $question), unit_owners($facts; .paths), container_owners($facts; .paths), connected_owners($facts; $question),
        (.units[] | named_owners($facts)) | strings]
     | [unique[] | users_for($facts; $spared)] | unique
     | map(if any($question.paths[]; contains("/systemd")) then .has_restored_unit = true else . end);
