@@ -26,7 +26,8 @@ struct restore_rules {
 
 static void add_own(restore_rules *rules, const char *path, const char *ending)
 {
-    CX_AUTO(cx_free) char *whole = cx_format("%s%s", path, ending), *real = realpath(whole, NULL);
+    CX_AUTO(cx_free) char *full_path = cx_format("%s%s", path, ending);
+    CX_AUTO(cx_free) char *real = realpath(full_path, NULL);
 
     if (real != NULL && real[1] != '\0')
         cx_list_add(&rules->own, real + 1);

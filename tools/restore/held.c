@@ -210,7 +210,7 @@ static void name_database(struct look *look, const struct file *file, json_t *ho
                       ? restore_format_command(job, "--service",
                                                cx_json_text_or_empty(job->service, "service"))
                       : restore_format_command(job, "--path", typed);
-    CX_AUTO(cx_free) char *whole = cx_format("%s%s", again, job->added.is_exact ? " --exact" : "");
+    CX_AUTO(cx_free) char *retry = cx_format("%s%s", again, job->added.is_exact ? " --exact" : "");
     json_t *list = json_array(), *holder;
     bool has_commands = true;
     const char *name;
@@ -226,8 +226,8 @@ static void name_database(struct look *look, const struct file *file, json_t *ho
                        "or stop that first",
                        (const char *)names.data);
     command = has_commands
-                  ? cx_format("%s%s%s", (const char *)stops.data, whole, (const char *)starts.data)
-                  : cx_strdup(whole);
+                  ? cx_format("%s%s%s", (const char *)stops.data, retry, (const char *)starts.data)
+                  : cx_strdup(retry);
     restore_add_held_lack(job->held.left_out, file->live, reason, command, list);
 }
 
