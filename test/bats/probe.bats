@@ -145,14 +145,16 @@ END
     done
 }
 
-@test "http warns of the earliest end in a chain of certificates" {
+@test "http warns of the earliest end in a chain of certificates, but not of a new short-lived one" {
     need_right mount
+    type -P faketime >/dev/null || skip "needs faketime"
     cd "$BATS_TEST_TMPDIR"
     issue() { # NAME DAYS OPTION…
         openssl req -config /dev/null -x509 -newkey ed25519 -nodes -keyout "$1.key" -out "$1.crt" -subj "/CN=$1" -days "${@:2}" 2>/dev/null
     }
     issue root 900 -addext basicConstraints=critical,CA:TRUE
-    issue middle 6 -CA root.crt -CAkey root.key -addext basicConstraints=critical,CA:TRUE
+    faketime -f -84d openssl req -config /dev/null -x509 -newkey ed25519 -nodes -keyout middle.key -out middle.crt -subj /CN=middle \
+        -days 90 -CA root.crt -CAkey root.key -addext basicConstraints=critical,CA:TRUE 2>/dev/null
     issue leaf 80 -CA middle.crt -CAkey middle.key -addext "subjectAltName=IP:$host"
     install -D root.crt trusted/ca-certificates.crt
     local address=$host:$((port + 2))
@@ -167,7 +169,7 @@ END
     assert_json '.services[0].checks[0].certificate_ends_at[:19] + "Z" | (fromdate - now) / 86400 | round' 6
 
     address=$host:$((port + 3))
-    issue own 80 -addext "subjectAltName=IP:$host"
+    issue own 7 -addext "subjectAltName=IP:$host"
     start_daemon self-signed openssl s_server -www -accept "$address" -cert own.crt -key own.key
     wait_until 20 cx-health probe "$address"
     run -2 cx-health probe "https://$address/"
@@ -176,5 +178,5 @@ END
     cp own.crt trusted/ca-certificates.crt
     # shellcheck disable=SC2016 # the inner shell expands it
     run -0 unshare -m sh -c 'mount --bind trusted /etc/ssl/certs && exec cx-health probe "$0"' "https://$address/"
-    assert_output --partial 'certificate ends in 79 days'
+    assert_output --partial 'certificate ends in 6 days'
 }

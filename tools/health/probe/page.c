@@ -295,6 +295,12 @@ static int64_t urgent_ms(int64_t life_ms)
     return is_short_lived ? life_ms / 6 : URGENT_DAYS * day_ms;
 }
 
+/* Says with how much time left a certificate is a warning. A short-lived one is renewed with a third of its life left. */
+static int64_t warning_ms(int64_t life_ms)
+{
+    return life_ms / 3 < EXPIRY_DAYS * day_ms ? life_ms / 3 : EXPIRY_DAYS * day_ms;
+}
+
 static void judge_page(const struct visit *visit)
 {
     int64_t left_ms = visit->certificate_ends_ms - cx_wall_ms();
@@ -316,7 +322,7 @@ static void judge_page(const struct visit *visit)
         probe_say(probe, CX_HEALTH_CRITICAL, ", but without the text \"%.80s\"", visit->text);
     } else if (visit->certificate_ends_ms != 0) {
         probe_say(probe,
-                  left_ms > EXPIRY_DAYS * day_ms                     ? CX_HEALTH_OK
+                  left_ms > warning_ms(visit->certificate_life_ms)   ? CX_HEALTH_OK
                   : left_ms <= urgent_ms(visit->certificate_life_ms) ? CX_HEALTH_CRITICAL
                                                                      : CX_HEALTH_WARNING,
                   ", its %scertificate ends in %" PRId64 " days",
