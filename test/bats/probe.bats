@@ -180,3 +180,40 @@ END
     run -0 unshare -m sh -c 'mount --bind trusted /etc/ssl/certs && exec cx-health probe "$0"' "https://$address/"
     assert_output --partial 'certificate ends in 6 days'
 }
+
+@test "http warns when only one of a name's families works, unless this host has no route for the other" {
+    need_right mount
+    need_right network
+    cd "$BATS_TEST_TMPDIR"
+    printf '%s\n' "192.0.2.1 both.test refused.test silent.test wrong.test only.test" "2001:db8::1 both.test" \
+        "2001:db8::2 refused.test" "2001:db8::99 silent.test" "2001:db8::3 wrong.test" >hosts
+    mkdir good empty && echo Welcome >good/page
+    start_daemon network unshare -mn sh -c 'mount --bind hosts /etc/hosts && echo $$ >network && exec sleep 600'
+    wait_until 20 test -s network
+    local address inside=(nsenter -t "$(<network)" -m -n -w env no_proxy='*')
+    "${inside[@]}" ip -batch - <<'END'
+link set lo up
+link add card type veth peer name far
+link set card up
+link set far up
+address add 192.0.2.1/24 dev card
+address add 2001:db8::1/64 dev card nodad
+address add 2001:db8::2/64 dev card nodad
+address add 2001:db8::3/64 dev card nodad
+END
+    for address in good/192.0.2.1 good/2001:db8::1 empty/2001:db8::3; do
+        start_daemon "web-${address//[^0-9]/}" "${inside[@]}" /usr/bin/python3 -m http.server -d "${address%/*}" -b "${address#*/}" 80
+        wait_until 20 "${inside[@]}" bash -c ": </dev/tcp/${address#*/}/80"
+    done
+
+    run -0 "${inside[@]}" cx-health probe http://both.test/page
+    run -0 "${inside[@]}" cx-health probe http://only.test/page
+    run -2 "${inside[@]}" cx-health probe http://both.test/missing
+    for address in refused/2 wrong/3 silent/99; do
+        run -1 "${inside[@]}" cx-health probe --timeout 2s "http://${address%/*}.test/page"
+        assert_output --partial "IPv6, at 2001:db8::${address#*/},"
+    done
+
+    "${inside[@]}" sh -c 'ip -6 address flush dev card scope global && ip address add fd00::1/64 dev card nodad && ip -6 route add default dev card'
+    run -0 "${inside[@]}" cx-health probe http://silent.test/page
+}

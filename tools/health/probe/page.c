@@ -17,6 +17,7 @@ enum {
     BODY_READ = 64 * 1024, /* so much of a page must arrive; more only in search of the text */
     EXPIRY_DAYS = 14,      /* certificates that renew themselves do it earlier */
     URGENT_DAYS = 3,
+    OTHER_FAMILY_MS = 4000, /* enough for a connection whose first two packets are lost */
 };
 
 static const int64_t day_ms = INT64_C(24) * 60 * 60 * 1000;
@@ -38,6 +39,9 @@ struct visit {
     int64_t certificate_ends_ms; /* the earliest on the way; 0: no TLS */
     int64_t certificate_life_ms;
     bool is_end_of_issuer;
+    long family;                          /* by which the first host is asked: CURL_IPRESOLVE_… */
+    char first_address[INET6_ADDRSTRLEN]; /* that the first request has tried last; or "" */
+    bool has_connected;                   /* the first request */
     /* Of the request under way. */
     long status;
     size_t body_size;
@@ -150,9 +154,24 @@ static size_t on_body(char *data, size_t size, size_t count, void *arg)
 /* libcurl tells the address only of a connection that was made. */
 static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *to)
 {
+    struct visit *visit = arg;
+
     (void)purpose;
-    probe_note_address(arg, &to->addr, to->addrlen);
+    if (visit->family != CURL_IPRESOLVE_WHATEVER && visit->first_address[0] == '\0' &&
+        !probe_has_route(&to->addr, to->addrlen))
+        return CURL_SOCKET_BAD;
+    probe_note_address(visit->probe, &to->addr, to->addrlen);
     return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+}
+
+/* Keeps the second visit to the addresses that the first has got, so that it costs no question to DNS. */
+static int refuses_to_resolve(void *resolver, void *reserved, void *arg)
+{
+    const struct visit *visit = arg;
+
+    (void)resolver;
+    (void)reserved;
+    return visit->family != CURL_IPRESOLVE_WHATEVER && visit->first_address[0] == '\0';
 }
 
 static CURLcode perform(struct visit *visit)
@@ -225,6 +244,10 @@ static CURLcode request(struct visit *visit, const char *url)
     cx_curl->easy_setopt(visit->handle, CURLOPT_URL, url);
     cx_curl->easy_setopt(visit->handle, CURLOPT_HTTPHEADER, is_trusted ? visit->header_list : NULL);
     cx_curl->easy_setopt(visit->handle, CURLOPT_COOKIE, is_trusted ? visit->cookie : NULL);
+    cx_curl->easy_setopt(visit->handle, CURLOPT_IPRESOLVE,
+                         strcasecmp(visit->first.host, visit->place.host) == 0
+                             ? visit->family
+                             : CURL_IPRESOLVE_WHATEVER);
     result = perform_trusting(visit);
     cx_curl->easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
     cx_curl->easy_getinfo(visit->handle, CURLINFO_PRIMARY_IP, &address);
@@ -340,6 +363,10 @@ static void follow(struct visit *visit, const char *first_url)
         CURLcode result = request(visit, url);
         char *location = NULL;
 
+        if (redirects == 0) {
+            memcpy(visit->first_address, visit->probe->address, sizeof visit->first_address);
+            visit->has_connected = result != CURLE_COULDNT_CONNECT;
+        }
         cx_curl->easy_getinfo(visit->handle, CURLINFO_REDIRECT_URL, &location);
         if (result == CURLE_OK && is_redirect_to_follow(visit) && location != NULL &&
             place_read(location, &next) && redirects < visit->redirects_max) {
@@ -421,7 +448,9 @@ static bool visit_open(struct visit *visit, const char *url, cx_err *err)
     cx_curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
     cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, visit);
     cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
-    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETDATA, visit->probe);
+    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETDATA, visit);
+    cx_curl->easy_setopt(handle, CURLOPT_RESOLVER_START_FUNCTION, refuses_to_resolve);
+    cx_curl->easy_setopt(handle, CURLOPT_RESOLVER_START_DATA, visit);
     cx_curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
     cx_curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     cx_curl->easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
@@ -436,6 +465,75 @@ static bool visit_open(struct visit *visit, const char *url, cx_err *err)
     return read_headers(visit, err);
 }
 
+/* ---- the other family of addresses */
+
+static bool has_passed(const struct probe *probe)
+{
+    return probe->health == CX_HEALTH_OK || probe->health == CX_HEALTH_WARNING;
+}
+
+/* Visits the page again, with the handle of the first visit, which knows the name's addresses. Returns the address that was asked;
+ * NULL: the name has none of that family, or this host has no route to it. Caller owns. */
+static char *visit_again(struct visit *visit, struct probe *probe, long family, const char *url)
+{
+    visit->probe = probe;
+    visit->family = family;
+    visit->first_address[0] = '\0';
+    visit->certificate_ends_ms = 0;
+    visit->body_size = 0;
+    visit->has_text = visit->text == NULL;
+    visit->has_enough = visit->is_late = false;
+    cx_buffer_free(&visit->tail);
+    place_read(url, &visit->place);
+    cx_curl->easy_setopt(visit->handle, CURLOPT_COOKIELIST, "ALL"); /* forgets them */
+    follow(visit, url);
+    return visit->first_address[0] != '\0' ? cx_strdup(visit->first_address) : NULL;
+}
+
+/* Warns if only one of IPv4 and IPv6 works: libcurl takes whichever connects first, but many visitors have no choice. The second
+ * visit ends well before the check's time-out, and is left out where that would give a slow site no fair chance. */
+static void compare_families(struct visit *visit, const char *url)
+{
+    struct probe *probe = visit->probe;
+    int64_t now_ms = cx_now_ms(), left_ms = probe->until_ms - now_ms;
+    int64_t taken_ms = probe->timeout_ms - left_ms, limit_ms = OTHER_FAMILY_MS + 2 * taken_ms;
+    CX_AUTO(cx_free) char *address = cx_strdup(visit->first_address), *other_address = NULL;
+    bool is_ipv6 = strchr(address, ':') != NULL;
+
+    if (limit_ms > left_ms * 3 / 4)
+        limit_ms = left_ms * 3 / 4;
+    if (!has_passed(probe))
+        limit_ms = left_ms;
+    else if (limit_ms < 2 * taken_ms)
+        return;
+    /* libcurl would ask an address of the URL again, whatever its family. */
+    if (address[0] == '\0' || !visit->has_connected || visit->first.host[0] == '[' ||
+        strcmp(visit->first.host, address) == 0)
+        return;
+
+    struct probe other = {
+        .check = probe->check, .timeout_ms = limit_ms, .until_ms = now_ms + limit_ms};
+
+    other_address =
+        visit_again(visit, &other, is_ipv6 ? CURL_IPRESOLVE_V4 : CURL_IPRESOLVE_V6, url);
+    visit->probe = probe;
+    if (other_address != NULL && has_passed(probe) != has_passed(&other)) {
+        const char *failed_address = has_passed(probe) ? other_address : address;
+
+        if (has_passed(&other)) {
+            struct probe failed = *probe;
+
+            *probe = other;
+            other = failed;
+        }
+        probe_say(probe, CX_HEALTH_WARNING, "; but by %s, at %s, %s",
+                  strchr(failed_address, ':') != NULL ? "IPv6" : "IPv4", failed_address,
+                  (const char *)other.message.data);
+    }
+    probe->uncounted_ms = cx_now_ms() - now_ms;
+    cx_buffer_free(&other.message);
+}
+
 void probe_page(struct probe *probe)
 {
     const char *url = cx_json_text_or_empty(probe->check, "http");
@@ -447,8 +545,10 @@ void probe_page(struct probe *probe)
                           .redirects_max = cx_json_int_or_zero(probe->check, "redirects")};
     cx_err err;
 
-    if (visit_open(&visit, url, &err))
-        follow(&visit, url);
-    else
+    if (!visit_open(&visit, url, &err)) {
         probe_say(probe, CX_HEALTH_UNKNOWN, "%s", err.message);
+        return;
+    }
+    follow(&visit, url);
+    compare_families(&visit, url);
 }

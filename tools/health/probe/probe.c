@@ -32,6 +32,30 @@ void probe_note_address(struct probe *probe, const struct sockaddr *address, soc
         probe->address[0] = '\0';
 }
 
+static bool is_public_ipv6(const struct sockaddr_in6 *address)
+{
+    return (address->sin6_addr.s6_addr[0] & 0xe0) == 0x20; /* 2000::/3 */
+}
+
+bool probe_has_route(const struct sockaddr *address, socklen_t size)
+{
+    CX_AUTO(cx_fd_close) int fd = socket(address->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    union {
+        struct sockaddr any;
+        struct sockaddr_in ipv4;
+        struct sockaddr_in6 ipv6;
+    } from = {.ipv6 = {0}}, to = {.ipv6 = {0}};
+
+    if (fd < 0 || size > sizeof to || connect(fd, address, size) < 0 ||
+        getsockname(fd, &from.any, &(socklen_t){sizeof from}) < 0)
+        return false;
+    memcpy(&to, address, size);
+    if (address->sa_family == AF_INET)
+        return ntohl(to.ipv4.sin_addr.s_addr) >> IN_CLASSA_NSHIFT != IN_LOOPBACKNET;
+    return !IN6_IS_ADDR_LOOPBACK(&to.ipv6.sin6_addr) && !IN6_IS_ADDR_V4MAPPED(&to.ipv6.sin6_addr) &&
+           (is_public_ipv6(&from.ipv6) || !is_public_ipv6(&to.ipv6));
+}
+
 int64_t probe_ms_of(const json_t *check, const char *key)
 {
     return llround(json_number_value(json_object_get(check, key)) * 1000);
@@ -130,7 +154,7 @@ json_t *probe_run(const json_t *check)
     else
         probe_say(&probe, CX_HEALTH_UNKNOWN, "the kind of a probe is http, tcp or dns");
 
-    int64_t duration_ms = cx_now_ms() - started_ms;
+    int64_t duration_ms = cx_now_ms() - started_ms - probe.uncounted_ms;
 
     judge_time(&probe, duration_ms);
 

@@ -19,6 +19,7 @@ struct probe {
     cx_health health;
     cx_buffer message;
     bool has_answer;
+    int64_t uncounted_ms;           /* of a second visit, which is no part of the response time */
     const char *body;               /* of an answer 200: "empty" or "filled"; else NULL */
     int64_t certificate_ends_ms;    /* of a page that has answered; 0: not known */
     char target[256];               /* the host that was asked last, as it was named; or "" */
@@ -41,6 +42,9 @@ void probe_name(struct probe *probe);
 /* Sets the status, and adds to the message. */
 void probe_say(struct probe *probe, cx_health health, const char *format, ...) CX_PRINTF(3, 4);
 void probe_note_address(struct probe *probe, const struct sockaddr *address, socklen_t size);
+/* Says whether this host can reach an address as a visitor would. Loopback does not count, and neither does a way to a public
+ * address of IPv6 from a link-local or unique-local one. Sends nothing. */
+bool probe_has_route(const struct sockaddr *address, socklen_t size);
 /* A duration of a check, whose key ends in _seconds; 0: it has none. */
 int64_t probe_ms_of(const json_t *check, const char *key);
 /* Waits for the events of poll(2). False, with errno ETIMEDOUT: the time is over. */
