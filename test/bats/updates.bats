@@ -104,3 +104,32 @@ assert_backlog() { # UPDATES FINDINGS
         assert_equal "$(package_state web), $(package_state "$state")" "2 installed, 1 installed"
     done
 }
+
+@test "a source that apt fails to refresh for days is named, but not one that publishes nothing" {
+    need faketime
+    need gpg
+    local name last_run
+    export GNUPGHOME=$apt/keys
+    mkdir -m 700 "$GNUPGHOME"
+    gpg --quiet --batch --passphrase '' --quick-generate-key shop ed25519
+    gpg --export >"$apt/etc/apt/trusted.gpg"
+    for name in quiet forged gone; do
+        suite=$name publish "$name" 1
+        gpg --clearsign --output "$apt/$name/InRelease" "$apt/$name/Release"
+        echo "deb [signed-by=$apt/etc/apt/trusted.gpg] file:$apt/$name ./" >"$apt/etc/apt/sources.list.d/$name.list"
+    done
+    gpgconf --kill gpg-agent
+    apt-get update -qq
+    sed -i s/Shop/Thief/ "$apt/forged/InRelease"
+    rm -r "$apt/gone"
+    run -100 apt-get update -qq
+    assert_backlog "" ""
+
+    # No program can set a ctime, so cx-health gets a clock on which five seconds are over two days.
+    last_run=$(stat -c %Z "$apt/var/lib/apt/lists/partial")
+    wait_until 20 bash -c '((EPOCHSECONDS > $0 + 5))' "$last_run"
+    run -100 apt-get update -qq
+    run --separate-stderr -0 env FAKETIME_DONT_FAKE_MONOTONIC=1 faketime -f '+0 x40000' cx-health updates
+    assert_json '[.findings[] | select(.reason == "source" and .since).names[] | split("/")[-2]] | join(" ")' "forged gone"
+    validate_schema cx-health-updates
+}

@@ -19,6 +19,7 @@ static const struct {
     bool ages; /* it warns when it has lasted */
 } reasons[BACKLOG_REASONS] = {
     [BACKLOG_PROBLEM] = {"problem", "updates may be missing: ", PATCH_NOW, true},
+    [BACKLOG_SOURCE] = {"source", "apt fails to refresh ", "sudo apt-get update", true},
     [BACKLOG_UNFINISHED] = {"unfinished", "not fully installed: ", PATCH_NOW, true},
     [BACKLOG_PENDING] = {"pending", "to install: ", PATCH_NOW, true},
     [BACKLOG_STALE] = {"stale", "replaced code still runs in ", "sudo systemctl restart UNIT",

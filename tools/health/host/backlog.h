@@ -8,6 +8,7 @@
 
 typedef enum backlog_reason {
     BACKLOG_PROBLEM,    /* apt can't tell what is due */
+    BACKLOG_SOURCE,     /* `apt-get update` runs, but fails for this source */
     BACKLOG_UNFINISHED, /* dpkg was cut off, or has failed */
     BACKLOG_PENDING,    /* the next turn installs it */
     BACKLOG_STALE,      /* a unit runs code that was replaced */

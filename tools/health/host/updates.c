@@ -23,6 +23,7 @@ enum {
     APT_MS = 120 * 1000,
     TEXT_MAX = 32 * 1024 * 1024,
     LISTS_FRESH_SECONDS = 8 * 86400, /* a weekly window refreshes them in time */
+    SOURCE_LAG_SECONDS = 2 * 86400,  /* more than one night's failure */
 };
 
 struct updates_options {
@@ -211,6 +212,28 @@ static void simulate_upgrade(backlog *log)
         cx_list_add(&log->names[BACKLOG_UNFINISHED], "unmet dependencies");
 }
 
+/* Notes the sources that the last runs of `apt-get update` have not refreshed. apt sets the owner of each InRelease that it has
+ * verified, also of an unchanged one. So its ctime is the last success, however rarely the source publishes. */
+static void look_at_sources(const apt_settings *apt, time_t last_run, backlog *log)
+{
+    CX_AUTO(cx_free) char *pattern = cx_path_join(apt->lists_dir, "*_InRelease");
+    CX_AUTO(globfree) glob_t lists = {0};
+    struct stat about;
+
+    glob(pattern, 0, NULL, &lists);
+    for (size_t i = 0; i < lists.gl_pathc; i++) {
+        char *name = strrchr(lists.gl_pathv[i], '/') + 1;
+
+        if (lstat(lists.gl_pathv[i], &about) != 0 || !S_ISREG(about.st_mode) ||
+            last_run - about.st_ctime <= SOURCE_LAG_SECONDS)
+            continue;
+        *strrchr(name, '_') = '\0';
+        for (char *slash = name; (slash = strchr(slash, '_')) != NULL;) /* as apt spells a URL */
+            *slash = '/';
+        cx_list_add(&log->names[BACKLOG_SOURCE], name);
+    }
+}
+
 /* Notes lists that may be out of date. Each `apt-get update` changes the directory `partial`. */
 static void look_at_lists(const cx_config *config, const apt_settings *apt, backlog *log)
 {
@@ -220,9 +243,12 @@ static void look_at_lists(const cx_config *config, const apt_settings *apt, back
 
     if (error[0] != '\0')
         cx_list_add(&log->names[BACKLOG_PROBLEM], error);
-    else if (json_object_size(log->sources) > 0 && stat(partial, &about) == 0 &&
-             cx_wall_ms() / 1000 - about.st_ctime > LISTS_FRESH_SECONDS)
+    else if (json_object_size(log->sources) == 0 || stat(partial, &about) != 0)
+        return;
+    else if (cx_wall_ms() / 1000 - about.st_ctime > LISTS_FRESH_SECONDS)
         cx_list_add(&log->names[BACKLOG_PROBLEM], "the lists of apt are over a week old");
+    else
+        look_at_sources(apt, about.st_ctime, log);
 }
 
 static bool look_at_apt(const cx_config *config, const json_t *patching, backlog *log, cx_err *err)
