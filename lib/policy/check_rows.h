@@ -273,6 +273,12 @@ CHECK(UPDATES, "updates", "node", .unit = "seconds", .healthy = "< 8d", .flags =
       .command = "sudo caxton health updates", .runs_on_host = true,
       .alerts = {{"updates_overdue", "warning", "", "0s", "a host has been behind its updates for days"}})
 
+/* Any stranger can cause it, so it pages nobody and holds up no procedure. */
+CHECK(VISITOR_ERRORS, "visitor_errors", "node", .unit = "percent", .healthy = "<= 5%", .flags = CX_IS_HOST | CX_IS_ADVISORY,
+      .meaning = "The highest share of 5xx among at least 20 answers of a site in five minutes, by the access logs.",
+      .command = "caxton runbook high-error-rate",
+      .alerts = {{"visitors_get_errors", "warning", "", "5m", "a website answers many requests with 5xx"}})
+
 CHECK(HOST_WATCH, "host_watch", "node", .flags = CX_IS_HOST,
       .meaning = "Warns when cx-service-checks does not run, or can't measure a file system or ask systemd.",
       .command = "sudo systemctl status cx-service-checks", .runs_on_host = true,

@@ -327,6 +327,14 @@ groups:
           summary: "updates_overdue on {{ $labels.node_id }}"
           description: "a host has been behind its updates for days"
           runbook: "sudo caxton health updates"
+      - alert: visitors_get_errors
+        expr: "max by (job, node_id) ((cx_check_status{name=\"visitor_errors\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 5m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "visitors_get_errors on {{ $labels.node_id }}"
+          description: "a website answers many requests with 5xx"
+          runbook: "caxton runbook high-error-rate"
       - alert: host_not_watched
         expr: "max by (job, node_id) ((cx_check_status{name=\"host_watch\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 1m

@@ -2,6 +2,13 @@
 # The errors that visitors get: the access logs that a configuration of nginx names, for the command and for the daemon.
 
 load common
+load fake
+load receiver
+load watch
+
+setup_file() {
+    make_certs
+}
 
 setup() {
     logs=$BATS_TEST_TMPDIR/logs
@@ -61,4 +68,58 @@ visit() {
     chown -h nobody "$logs/shop.log"
     run -0 --separate-stderr cx-health visitors
     refute_output --partial /secret
+}
+
+# counted_are JSON: the requests and errors of the sites that the daemon reports, after a look.
+counted_are() {
+    touch "$results/look"
+    wait_until 20 test ! -e "$results/look"
+    jq -e --argjson wanted "$1" '.host.visitors | select(. != null) | [.sites[] | [.requests, .errors]] | debug == $wanted' "$results/results.json"
+}
+
+# node_has_results: what a node with the daemon's results says.
+node_has_results() {
+    all_say ".services = $(jq -c "del(.pid) | .host |= {visitors}" "$results/results.json")"
+}
+
+@test "the daemon counts new lines across rotations, and the warning begins, is silenced by its site, and ends" {
+    write_config
+    new_receiver
+    results=$BATS_TEST_TMPDIR/run-services
+    visit shop.log 500 500 /before-the-start
+    # shellcheck disable=SC2016 # the inner shell expands it
+    start_daemon checks sh -c 'exec cx-health run-checks <"$0"' "$logs"
+    wait_until 20 test -s "$results/results.json"
+    wait_until 20 counted_are '[]'
+    visit shop.log 20 200 /
+    visit shop.log 10 500 '/cart?token=secret'
+    visit shop.log 9 500 / cx/0.6.0
+    seq 30 >"$logs/odd.log"
+    wait_until 20 counted_are '[[30,10]]'
+    mv "$logs/shop.log" "$logs/shop.log.1"
+    touch "$logs/shop.log"
+    counted_are '[[30,10]]'
+    visit shop.log.1 5 200 /
+    visit shop.log 5 200 /
+    wait_until 20 counted_are '[[40,10]]'
+    : >"$logs/shop.log"
+    visit shop.log 1 200 /
+    wait_until 20 counted_are '[[41,10]]'
+    assert_equal "$(cat "$BATS_TEST_TMPDIR"/checks.* | grep -c odd.log)" 1
+
+    write_policies '  warning: [{name: visitors_get_errors, condition: visitor_errors, action: page}]'
+    start_receiver
+    start_fake "$(node_has_results)"
+    start_watch
+    wait_until 20 paged 'firing visitors_get_errors node-1'
+    run -0 --separate-stderr cx-health alerts
+    assert_json '.alerts[].message' 'shop.test: 24% of 41 answers in 5 minutes were 5xx, mostly for /cart'
+    run -0 --separate-stderr cx-health silence visitors_get_errors www.shop.test --for 1h
+    wait_until 20 alert_is visitors_get_errors silenced
+    cx-health unsilence "$(jq -r .id <<<"$output")"
+
+    visit shop.log 200 200 /
+    wait_until 20 counted_are '[[241,10]]'
+    answers "$(node_has_results)"
+    wait_until 20 paged $'firing visitors_get_errors node-1\nresolved visitors_get_errors node-1'
 }

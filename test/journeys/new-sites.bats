@@ -125,3 +125,21 @@ failing_checks() {
     run -0 on node-1 cx-config services nginx --json
     assert_json '.services[0].checks' '[]'
 }
+
+# visitors_get_errors: asks for pages that fail, and looks at the status.
+visitors_get_errors() {
+    on node-1 curl --silent --output /dev/null 'http://shop.test/cart?token=[1-10]'
+    { on node-1 caxton status --json || true; } | jq -e '.checks[] | select(.name == "visitor_errors") | debug | .parts == ["shop.test"]'
+}
+
+@test "new sites: the errors of visitors are seen in a log that only nginx's user may read, and the runbook leads to the site" {
+    on node-1 install -o www-data -g adm -m 640 /dev/null /var/log/nginx/shop.log
+    add_site shop 'access_log /var/log/nginx/shop.log; location = / { return 200; } location / { return 500; }'
+    wait_until 60 visitors_get_errors
+    run -1 as_user node-1 'sudo caxton runbook high-error-rate --yes'
+    assert_output --partial 'mostly for /cart'
+    assert_output --partial 'caxton runbook service-down shop.test'
+    refute_output --partial token
+    run -0 as_user node-1 'sudo caxton health visitors shop.test --json'
+    assert_json '.sites[].failing_path' /cart
+}

@@ -1,7 +1,9 @@
 /* Each site has its own title, silence and all-clear, and time to start. The installed alerts, on a host with two sites. */
 #include "alert_scene.h"
+#include "health/checks/visitors_check.h"
 #include "health/services/grace.h"
 #include "health/services/sites.h"
+#include "health/visitors/window.h"
 
 struct world {
     struct scene scene;
@@ -310,9 +312,73 @@ static void an_empty_page_fails_only_a_site_that_had_one(void **state)
     assert_true(cx_json_has_text(empty, "status", "critical"));
 }
 
+/* Lets visitors come to shop.org, and returns the number of messages about them. Of each `period` requests, a third are scanners'
+ * 404s, and one fails. */
+static int count_warnings(struct world *world, visitor_window *window, int64_t seconds, int per_10s,
+                          int period)
+{
+    struct scene *scene = &world->scene;
+    cx_health_policy policy;
+    int count = 0, number = 0;
+
+    assert_true(cx_health_policy_read(NULL, NULL, &policy, &(cx_err){0}));
+    for (; seconds > 0; seconds -= 10) {
+        int64_t now_ms = start_ms + (world->at_s += 10) * 1000;
+        CX_AUTO(cx_json_free) json_t *facts = json_pack("{s:{s:[]}}", "visitors", "sites");
+        CX_AUTO(cx_json_free) json_t *checks = json_array();
+        json_t *row, *notice;
+        size_t at;
+
+        for (int i = 0; i < per_10s; i++) {
+            int status = ++number % period == 0 ? 500 : number % 3 == 0 ? 404 : 200;
+
+            visitor_window_add(window, &(access_line){.status = status, .path = "/cart"}, now_ms);
+        }
+        row = visitor_window_describe(window, now_ms);
+        json_object_update_new(row,
+                               json_pack("{s:s, s:[s]}", "site", "shop.org", "sites", "shop.org"));
+        json_array_append_new(json_object_get(json_object_get(facts, "visitors"), "sites"), row);
+        cx_health_check_visitors(&policy, "node-1", facts, checks);
+        cx_alerts_look_at_services(scene->alerts, &scene->rules, world->checks, now_ms,
+                                   scene->changes);
+        cx_alerts_look(scene->alerts, &scene->rules, checks, 0, now_ms, scene->changes);
+        told(scene, world->at_s);
+        json_array_foreach (scene->notices, at, notice)
+            count += cx_json_has_text(notice, "name", "visitors_get_errors");
+    }
+    return count;
+}
+
+static void only_errors_that_last_warn_and_not_of_a_site_that_is_down_or_silenced(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+    CX_AUTO(cx_free) visitor_window *window = visitor_window_open();
+
+    (void)state;
+    world_open(&world);
+    assert_int_equal(count_warnings(&world, window, 3600, 1, 25), 0);
+    assert_int_equal(count_warnings(&world, window, 3600, 50, 100), 0);
+    assert_int_equal(count_warnings(&world, window, 90, 50, 1), 0); /* a slow restart */
+    assert_int_equal(count_warnings(&world, window, 900, 50, 100), 0);
+    assert_int_equal(count_warnings(&world, window, 290, 50, 2), 0);
+    assert_int_equal(count_warnings(&world, window, 70, 50, 2), 1);
+    assert_int_equal(count_warnings(&world, window, 180, 50, 100), 1); /* the all-clear */
+
+    set_status(world.shop, "critical");
+    assert_int_equal(count_warnings(&world, window, 900, 50, 1), 0);
+    set_status(world.shop, "ok");
+    assert_int_equal(count_warnings(&world, window, 900, 50, 100), 0);
+
+    silence_for_an_hour(&world, "shop.org", false);
+    strcpy(world.scene.silences[0].name, "*");
+    assert_int_equal(count_warnings(&world, window, 3500, 50, 2), 0);
+    assert_int_equal(count_warnings(&world, window, 200, 50, 2), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_errors_that_last_warn_and_not_of_a_site_that_is_down_or_silenced),
         cmocka_unit_test(an_empty_page_fails_only_a_site_that_had_one),
         cmocka_unit_test(a_silenced_site_hides_neither_page_nor_all_clear_of_another),
         cmocka_unit_test(a_silence_covers_its_site_or_the_whole_service_until_its_end),

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "alert_private.h"
+
 static bool is_critical(const cx_alert_rule *rule)
 {
     return strcmp(rule->severity, "critical") == 0;
@@ -103,6 +105,7 @@ json_t *cx_alert_narrow_check(const cx_alerts *alerts, const cx_alert_rules *rul
         cx_alerts_find(alerts, rule->name, cx_json_text_or_empty(check, "node_id"));
     json_t *narrowed = json_copy(check);
 
+    cx_alert_drop_down_sites(alerts, alert, narrowed);
     if (json_object_get(check, "findings") != NULL && rule->condition.compare != CX_BARE)
         narrow_findings(alert, rules, rule, narrowed);
     if (alert != NULL && alert->state == CX_ALERT_FIRING)

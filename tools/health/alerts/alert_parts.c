@@ -53,7 +53,9 @@ static void note_relations(const json_t *check, const char *name, json_t *part)
 {
     const json_t *failure = cx_json_find(json_object_get(check, "failures"), "part", name);
     const char *site = cx_json_text_or_empty(failure, "site");
+    const json_t *finding = cx_json_find(json_object_get(check, "findings"), "part", name);
 
+    json_object_set(part, "hosts", json_object_get(finding, "hosts"));
     json_object_del(part, "cause");
     json_object_set(part, "cause", json_object_get(json_object_get(check, "causes"), name));
     json_object_set(part, "website", json_object_get(failure, "website"));

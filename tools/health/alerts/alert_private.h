@@ -89,3 +89,12 @@ bool cx_alerts_is_watching(const cx_alerts *alerts, const cx_list *watchers, con
 cx_alert_ability cx_alerts_ability(const cx_alerts *alerts, const char *node_id, const char *name);
 /* Copies a text that cx_check_id has let through or that is cut to fit. */
 void cx_alert_copy(char *to, size_t size, const char *from);
+
+/* ---- alert_visitors.c */
+
+/* Takes the findings of sites that are down out of `check`, which is a shallow copy. `alert` may be NULL. */
+void cx_alert_drop_down_sites(const cx_alerts *alerts, const cx_alert *alert, json_t *check);
+bool cx_alert_has_visitors_of(const cx_alert *alert, const char *site);
+/* Returns a silence if each site of the alert has one; else NULL. */
+const cx_silence *cx_silence_of_visitors(const cx_silence *silences, size_t count,
+                                         const cx_alert *alert, int64_t wall_ms);

@@ -68,7 +68,7 @@ static const cx_silence *find_silence(const cx_alerts *alerts, const cx_alert *a
     if (strcmp(alert->name, "cluster_split_brain") == 0 && json_object_size(alerts->hosts) == 2)
         return find_silence_of_split(alerts, alert, silences, count, wall_ms);
     if (alert->failures == NULL)
-        return NULL;
+        return cx_silence_of_visitors(silences, count, alert, wall_ms);
     return cx_silence_of_host(silences, count, alert->name, alert->cause_subject, wall_ms);
 }
 

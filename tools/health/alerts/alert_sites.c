@@ -52,7 +52,7 @@ bool cx_alert_is_about(const cx_alert *alert, const char *subject)
     for (size_t i = 0; i < json_array_size(alert->failures); i++)
         if (is_of_site(json_array_get(alert->failures, i), subject))
             return true;
-    return strcmp(alert->subject, subject) == 0;
+    return strcmp(alert->subject, subject) == 0 || cx_alert_has_visitors_of(alert, subject);
 }
 
 const cx_silence *cx_silence_of_site(const cx_silence *silences, size_t count,

@@ -9,6 +9,7 @@
 #include "judge.h"
 #include "missed_text.h"
 #include "updates_check.h"
+#include "visitors_check.h"
 
 enum {
     FORECAST_SECONDS = 35 * 60,    /* after its start, the daemon needs this long for a forecast */
@@ -599,5 +600,6 @@ void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *
     check_clock(&subject);
     check_reboot(&subject);
     cx_health_check_updates(policy, node->node_id, subject.facts, wall_ms, checks);
+    cx_health_check_visitors(policy, node->node_id, subject.facts, checks);
     check_watch(&subject, filesystems);
 }

@@ -63,7 +63,8 @@ static void add_from_files(const cx_config *config, const char *typed, struct na
         if (strcmp(rules.items[i].condition.name, typed) == 0)
             cx_list_add(&names->of_check, rules.items[i].name);
         if (strcmp(rules.items[i].name, typed) == 0 && kind != CX_CHECKS)
-            names->is_about_host = strcmp(cx_checks[kind].scope, "node") == 0;
+            names->is_about_host =
+                strcmp(cx_checks[kind].scope, "node") == 0 && kind != CX_CHECK_VISITOR_ERRORS;
     }
 }
 
@@ -76,6 +77,19 @@ static void add_websites(cx_list *list, json_t *hosts)
     json_object_foreach (hosts, node_id, host)
         json_array_foreach (json_object_get(host, "websites"), at, site)
             cx_list_add(list, json_string_value(site) ?: "");
+}
+
+/* Adds the sites whose visitors get errors: no check may watch them. */
+static void add_visited_sites(cx_list *list, const json_t *alerts)
+{
+    const char *name;
+    json_t *part, *site;
+    size_t at;
+
+    for (size_t i = 0; i < json_array_size(alerts); i++)
+        json_object_foreach (json_object_get(json_array_get(alerts, i), "parts"), name, part)
+            json_array_foreach (json_object_get(part, "hosts"), at, site)
+                cx_list_add(list, json_string_value(site) ?: "");
 }
 
 static void add_from_watcher(const cx_run *run, const cx_config *config, struct names *names)
@@ -93,6 +107,7 @@ static void add_from_watcher(const cx_run *run, const cx_config *config, struct 
     add_fields(&names->subjects, json_object_get(alerts, "alerts"), "subject");
     add_keys(&names->subjects, json_object_get(state, "service_states"));
     add_websites(&names->subjects, json_object_get(alerts, "hosts"));
+    add_visited_sites(&names->subjects, json_object_get(alerts, "alerts"));
     add_keys(&names->hosts, json_object_get(alerts, "hosts"));
     names->has_all_alerts = json_object_get(state, "rules") != NULL; /* 0.3.0 lists none */
     names->has_all_subjects |= json_object_size(json_object_get(alerts, "hosts")) > 0;

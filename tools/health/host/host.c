@@ -16,6 +16,7 @@
 #include "busiest.h"
 #include "clock.h"
 #include "filesystems.h"
+#include "health/visitors/follow.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 #include "mounts.h"
@@ -45,6 +46,7 @@ struct host_watch {
     bool is_measuring, lacks_mounts, has_news;
     host_clock *clock;
     updates_watch *updates;
+    visitors_watch *visitors;
     host_kills kills;
     host_busiest busiest;
     int64_t reboot_due_ms; /* since when; 0: none is due */
@@ -302,6 +304,7 @@ static json_t *gather_facts(host_watch *watch)
     add_hardware(watch, facts);
     add_reboot(watch, cx_wall_ms() - uptime_ms, facts);
     updates_watch_look(watch->updates, facts);
+    json_object_set(facts, "visitors", visitors_watch_facts(watch->visitors));
     if (watch->lacks_mounts)
         json_object_set_new(facts, "problem", json_sprintf("/%s can't be read", watch->mountinfo));
     else if (watch->units_error.code != CX_OK)
@@ -322,6 +325,7 @@ static json_t *outline_facts(const json_t *facts)
     json_object_del(outline, "watched_seconds");
     json_object_del(outline, "boot");
     json_object_del(outline, "busiest");
+    json_object_del(outline, "visitors");
     json_object_del(outline, "memory_pressure_percent");
     json_array_foreach (json_object_get(outline, "filesystems"), i, entry) {
         json_object_del(entry, "available_bytes");
@@ -348,6 +352,7 @@ static void start_look(host_watch *watch)
     if (!watch->lacks_mounts)
         host_filesystems_measure(watch->filesystems, mounts);
     look_at_units(watch);
+    visitors_watch_look(watch->visitors);
 }
 
 static void end_look(host_watch *watch)
@@ -445,6 +450,7 @@ bool host_watch_open(struct event_base *loop, const cx_config *config, host_watc
         !updates_watch_open(loop, config, watch->has_systemd, &watch->updates, err))
         return false;
     return cx_pool_open(loop, 1, 1, &watch->pool, err) &&
+           visitors_watch_open(loop, &watch->visitors, err) &&
            host_clock_open(loop, watch->root_fd, &watch->clock, err) &&
            host_filesystems_open(loop, watch->root_fd, &watch->filesystems, err);
 }
@@ -461,6 +467,7 @@ void host_watch_close(host_watch **owner)
     host_filesystems_close(&watch->filesystems);
     host_clock_close(&watch->clock);
     updates_watch_close(&watch->updates);
+    visitors_watch_close(&watch->visitors);
     event_free(watch->timer);
     cx_fd_close(&watch->root_fd);
     cx_proc_result_free(&watch->journal);

@@ -10,36 +10,31 @@
 #include "base/proc.h"
 #include "base/user.h"
 #include "config/share.h"
-#include "health/host/texts.h"
 
 enum { FIND_MS = 30 * 1000, OUTPUT_MAX = 4 * 1024 * 1024, LOGS_MAX = 256, LINKS_MAX = 8 };
 
 /* ---- finding */
 
 /* Takes a line `PATH NAME…`. A name that leads a block is a site, even if another block has it as an alias. */
-static void add_block(const char *line, json_t *logs, cx_list *notes)
+static void add_block(char *line, json_t *logs, cx_list *notes)
 {
-    CX_AUTO(cx_list_free) cx_list words = host_split(line, " ");
+    const char *path = strsep(&line, " "), *site = strsep(&line, " ");
+    json_t *names = json_object_get(logs, path);
     CX_AUTO(cx_free) char *note = NULL;
-    json_t *names;
 
-    if (words.count == 0)
-        return;
-    names = json_object_get(logs, words.items[0]);
-    if (words.items[0][0] != '/')
-        note = cx_format("%s writes no access log to a plain file",
-                         words.count > 1 ? words.items[1] : "a site");
+    if (path[0] != '/')
+        note = cx_format("%s writes no access log to a plain file", site ?: "a site");
     else if (names == NULL && json_object_size(logs) >= LOGS_MAX)
         note = cx_format("only %d access logs are read", LOGS_MAX);
     if (note != NULL) {
         cx_list_add_once(notes, note);
         return;
     }
-    if (names == NULL && json_object_set_new(logs, words.items[0], names = json_object()) < 0)
+    if (names == NULL && json_object_set_new(logs, path, names = json_object()) < 0)
         return;
-    for (size_t i = 1; i < words.count; i++)
-        if (i == 1 || json_object_get(names, words.items[i]) == NULL)
-            json_object_set_new(names, words.items[i], cx_json_text(words.items[1]));
+    for (const char *name = site; name != NULL; name = strsep(&line, " "))
+        if (name == site || json_object_get(names, name) == NULL)
+            json_object_set_new(names, name, cx_json_text(site));
 }
 
 json_t *access_logs_find(cx_list *notes)
@@ -48,15 +43,13 @@ json_t *access_logs_find(cx_list *notes)
     const char *const argv[] = {script, "--logs", NULL};
     const cx_proc_spec spec = {.argv = argv, .timeout_ms = FIND_MS, .output_max = OUTPUT_MAX};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    CX_AUTO(cx_list_free) cx_list lines = {0};
     json_t *logs = json_object();
 
     if (!cx_proc_run(&spec, &result, &(cx_err){0}) || result.status != 0)
         cx_list_add(notes, "some settings of the web servers can't be read");
-    cx_buffer_add_text(&result.output, "");
-    lines = host_split((const char *)result.output.data, "\n");
-    for (size_t i = 0; i < lines.count; i++)
-        add_block(lines.items[i], logs, notes);
+    for (char *rest = (char *)result.output.data, *line; (line = strsep(&rest, "\n")) != NULL;)
+        if (line[0] != '\0')
+            add_block(line, logs, notes);
     return logs;
 }
 
