@@ -61,7 +61,7 @@ break_three_things() {
     on node-2 systemctl kill --signal STOP "$2"
     power_off "$3"
 
-    wait_until 120 is_notified firing service_down "$1"
+    wait_until 180 is_notified firing service_down "$1"
     wait_until 120 is_notified firing service_down "$2"
     wait_until 120 is_notified firing node_down "$3"
 }

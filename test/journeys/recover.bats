@@ -258,7 +258,7 @@ assert_pages() {
     wait_until 360 no_service_is_down "$1"
     : >"$HOOKED/received"
     at "$1" 'sudo systemctl stop nginx'
-    wait_until 60 was_paged_for "$1"
+    wait_until 150 was_paged_for "$1"
     at "$1" 'sudo systemctl start nginx'
 }
 

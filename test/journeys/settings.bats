@@ -97,7 +97,7 @@ sql() {
     follow node-1 "$page" "Replace a whole file" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     on node-2 systemctl stop postgresql
-    wait_until 120 has_come /another-topic "FIRING] service_down postgresql"
+    wait_until 180 has_come /another-topic "FIRING] service_down postgresql"
 
     assert_equal "$(came /your-secret-topic "service_down postgresql")" "$before"
     on node-2 systemctl start postgresql

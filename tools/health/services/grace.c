@@ -19,6 +19,12 @@ static bool is_site(const json_t *outcome)
     return json_object_get(outcome, "site") != NULL;
 }
 
+static bool is_crashed_unit(const json_t *outcome)
+{
+    return json_object_get(outcome, "running_ms") != NULL &&
+           json_object_get(outcome, "stopped") == NULL;
+}
+
 /* Compares the time of the check, and not the present: only a failure that is seen after the grace may page. */
 static bool has_failed_within(const json_t *outcome, int64_t from_ms, int64_t span_ms)
 {
@@ -32,6 +38,10 @@ static bool waits_for(const json_t *outcome, const json_t *other, int64_t ready_
 {
     if (json_object_get(other, "queued") != NULL)
         return has_failed_within(other, since_ms_of(other), QUEUED_MAX_MS);
+    /* Its first result is only a warning, when other checks may be critical already. */
+    if (json_object_get(other, "stopped") != NULL)
+        return json_object_get(other, "keeps_failing") == NULL && !is_crashed_unit(outcome) &&
+               llabs(cx_json_time_or_zero(other, "checked_at") - since_ms_of(other)) < ready_ms;
     if (!is_site(outcome) || !is_site(other) || json_object_get(outcome, "keeps_failing") != NULL ||
         llabs(since_ms_of(outcome) - since_ms_of(other)) > TOGETHER_MS)
         return false;

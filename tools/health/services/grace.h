@@ -2,6 +2,7 @@
  * procedures. Only their alert waits:
  * - for `ready_within` after a boot, which starts every service;
  * - while systemd has queued the start of a unit of the service, for five minutes at most;
+ * - for `ready_within` after a unit of the service was stopped cleanly, unless that happens again and again;
  * - until a site has failed for `ready_within` after that boot's time, since nobody knows the unit behind it; but not if it
  *   keeps failing.
  *

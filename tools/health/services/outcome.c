@@ -330,6 +330,15 @@ static json_t *queued_outcome(cx_buffer *text)
     return outcome;
 }
 
+/* Marks the outcome of a unit that has ended without an error, as after `systemctl stop`. Returns the outcome. */
+static json_t *note_clean_stop(const json_t *unit, json_t *outcome)
+{
+    if (is_loaded(unit) && cx_json_has_text(unit, "Result", "success") &&
+        !cx_json_has_text(unit, "ActiveState", "activating"))
+        json_object_set_new(outcome, "stopped", json_true());
+    return outcome;
+}
+
 /* A unit that must run all the time. A start by hand sets NRestarts to 0, and so ends a crash loop at once. */
 static json_t *judge_daemon(const json_t *unit, const json_t *crash_loops, int64_t now_ms,
                             int64_t ready_ms, cx_buffer *text)
@@ -350,12 +359,13 @@ static json_t *judge_daemon(const json_t *unit, const json_t *crash_loops, int64
     }
     if (is_up(unit))
         return unit_outcome(CX_HEALTH_OK, text, running_ms);
-    if ((is_starting && running_ms < ready_ms) ||
-        cx_json_has_text(unit, "ActiveState", "deactivating"))
+    if (is_starting && running_ms < ready_ms)
         return unit_outcome(CX_HEALTH_WARNING, text, running_ms);
+    if (cx_json_has_text(unit, "ActiveState", "deactivating"))
+        return note_clean_stop(unit, unit_outcome(CX_HEALTH_WARNING, text, running_ms));
     if (!is_starting && number_of(unit, "Job") != 0)
         return queued_outcome(text);
-    return unit_outcome(CX_HEALTH_CRITICAL, text, -1);
+    return note_clean_stop(unit, unit_outcome(CX_HEALTH_CRITICAL, text, -1));
 }
 
 /* A unit that runs now and then. One that goes on for longer than ready_ms, and is no oneshot, has started well. */
