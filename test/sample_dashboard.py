@@ -6,7 +6,7 @@ The third host has lost power, and with it the services that run there or are ch
 data disk fills. --markup puts HTML into the messages, which the page must show as text.
 With --recovered, hosts and services work again, the CPUs are busy, and the storage of the backups is off.
 --lone serves one server with four sites instead. On the DAY `good` all is well, on `outage` its shop is down,
-and on `bad` a certificate ends and the storage is off, too.
+and on `bad` a certificate ends and the storage is off, too. The `night` has twelve sites, of which two are down.
 """
 import argparse
 import datetime
@@ -17,6 +17,7 @@ import json
 import pathlib
 import random
 import threading
+import time
 
 WWW = pathlib.Path(__file__).resolve().parent.parent / "share/www"
 NOW = datetime.datetime(2026, 3, 17, 14, 32, tzinfo=datetime.timezone.utc)
@@ -170,6 +171,24 @@ def fail_storage(state):
             check.update(status="warning", message=failure, explained_by="recoverable")
 
 
+def add_bad_night(documents, chance):
+    """Makes twelve sites of the four: two are down, and one has an old warning."""
+    state = documents["state"]
+    for number, name in enumerate(("api", "docs", "forum", "git", "mail", "notes", "status", "radio")):
+        add_site(documents, number + 4, name, "critical" if name == "radio" else "ok", chance)
+
+    def make_part(name, message, seconds):
+        return {"part": f"{name}.example.org", "message": f"{name}.example.org: {message}", "since": ago(seconds), "sent_at": ago(seconds)}
+
+    state["alerts"] = [
+        make_alert("service_not_well", "websites", f"blog.example.org has a warning on {LONE}", "", severity="warning",
+                   parts=[make_part("blog", f"its certificate expires at {ago(-9 * DAY)}, as known since {int(time.time()) - DAY}", 3 * DAY)]),
+        make_alert("service_down", "websites", f"radio.example.org, shop.example.org are failing on {LONE}", "",
+                   runbook="caxton runbook service-down websites",
+                   parts=[make_part("radio", "https://radio.example.org/ answers 502", 180), make_part("shop", "https://shop.example.org/ answers 502", 1500)]),
+    ]
+
+
 def make_lone_documents(day):
     chance = random.Random(1)
     documents = make_documents(1, 0, "")
@@ -185,11 +204,13 @@ def make_lone_documents(day):
     for name in ("nginx.unit", "postgresql.unit", "postgresql.backup_age", "rest-of-host.backup_age"):
         state["checks"].append(make_check("service", LONE, name))
     add_site(documents, 0, "shop", "ok" if day == "good" else "critical", chance)
-    add_site(documents, 12, "blog", "warning" if day == "bad" else "ok", chance)
+    add_site(documents, 12, "blog", "warning" if day in ("bad", "night") else "ok", chance)
     add_site(documents, 4, "wiki", "ok", chance)
     add_site(documents, 3, "www", "ok", chance)
     if day == "bad":
         fail_storage(state)
+    if day == "night":
+        add_bad_night(documents, chance)
     return documents
 
 
@@ -220,7 +241,7 @@ def main():
     parser.add_argument("--services", type=int, default=len(NAMES))
     parser.add_argument("--markup", action="store_const", const=" <em>in italics</em>", default="")
     parser.add_argument("--recovered", action="store_true")
-    parser.add_argument("--lone", choices=("good", "outage", "bad"))
+    parser.add_argument("--lone", choices=("good", "outage", "bad", "night"))
     options = parser.parse_args()
     server = http.server.ThreadingHTTPServer((options.address, 0), functools.partial(Handler, directory=WWW))
     if options.lone:

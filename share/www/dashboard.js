@@ -21,7 +21,8 @@ const natural = new Intl.Collator('en', { numeric: true });
 const nowMs = () => Date.now() + offsetMs;
 
 function setText(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  const words = wordTimes(text);
+  if (element.textContent !== words) element.textContent = words;
 }
 
 function setTone(element, tone) {
@@ -31,7 +32,7 @@ function setTone(element, tone) {
 function make(tag, className, text) {
   const element = document.createElement(tag);
   if (className) element.className = className;
-  if (text) element.textContent = text;
+  if (text) setText(element, text);
   return element;
 }
 
@@ -69,7 +70,7 @@ function ago(time) {
 
 const clock = (time) => textOf(time).slice(11, 16);
 const day = (time) => textOf(time).slice(0, 10);
-const stamp = (time) => `${day(time)} ${textOf(time).slice(11, 19)} UTC`;
+const stamp = (time) => wordTimes(textOf(time));
 
 // The reader's own time beside UTC, when it is another one.
 function here(time) {
@@ -161,7 +162,8 @@ function fillNode(element, row) {
   const [top, why, bars, facts] = element.children;
   const gone = tone === 'left' || tone === 'failed'; // its last figures say nothing of now
   const since = tone === 'ok' ? '' : `for ${ago(row.member.since)}`;
-  const bad = gone ? [] : row.checks.filter((check) => !check.explained_by).map((check) => textOf(check.message).split('. See why: `')[0]); // the alert has the commands
+  const bad = gone ? [] : row.checks.filter((check) => !check.explained_by) // the alert has the commands
+    .map((check) => (listOf(check.lines).length > 1 ? `${listOf(check.parts).length} units need a look` : textOf(check.message).split('. See why: `')[0]));
   setTone(element, tone);
   setText(top.lastElementChild, word);
   setText(why, [since, ...bad.slice(0, 3)].filter((part) => part).join(' · '));
@@ -290,7 +292,7 @@ function createAlert() {
     button.addEventListener('click', () => ask(element.shown));
     buttons.append(button);
   }
-  element.append(line, make('p', 'message'), make('p', 'hit'), make('p', 'since'), buttons, follows, make('code', 'runbook'));
+  element.append(line, make('p', 'message'), make('ul', 'parts'), make('p', 'hit'), make('p', 'since'), buttons, follows, make('code', 'runbook'));
   element.querySelector('.since').append(make('span'), make('span', 'told'));
   return element;
 }
@@ -302,7 +304,7 @@ function stateWords(alert) {
 }
 
 function fillAlert(element, alert) {
-  const [line, message, hit, since, buttons, follows, runbook] = element.children;
+  const [line, message, parts, hit, since, buttons, follows, runbook] = element.children;
   const isOpen = alert.state !== 'pending' && !alert.inhibited_by && !alert.recovering;
   const affected = alert.recovering ? '' : hitWords(alert);
   element.shown = alert;
@@ -317,10 +319,12 @@ function fillAlert(element, alert) {
   buttons.hidden = state.silencing === 'off' || !isActive(alert);
   ['Silence', 'Take'].forEach((verb, index) =>
     buttons.children[index].setAttribute('aria-label', `${verb} ${textOf(alert.name)} on ${textOf(alert.subject)}`));
+  drawParts(parts, alert, isOpen ? toldWords(alert) : '');
+  since.hidden = !parts.hidden;
   for (const [part, words] of [
-    [message, alert.recovering ? '' : textOf(alert.message)],
+    [message, alert.recovering || !parts.hidden ? '' : textOf(alert.message)],
     [hit, affected && `Affects ${affected}`],
-    [since.children[0], alert.since && !alert.recovering ? `for ${ago(alert.since)}, since ${day(alert.since)} ${bothClocks(alert.since)}` : ''],
+    [since.children[0], alert.since && !alert.recovering ? `for ${ago(alert.since)}, since ${alert.since}` : ''],
     [since.children[1], isOpen ? toldWords(alert) : ''],
     [runbook, isOpen ? textOf(alert.runbook) : ''],
   ]) {
@@ -371,7 +375,8 @@ function drawAlerts(hosts) {
 // The beginning of an alert has a colour only while that alert lasts.
 function changeTone(change, alerts) {
   if (change.state === 'resolved' || change.state === 'cleared') return 'ok';
-  const alert = alerts.find((each) => each.key === change.key && each.fired_at === change.fired_at);
+  const alert = alerts.find((each) => each.key === change.key &&
+    (change.part ? listOf(each.parts) : [each]).some((open) => open.part === change.part && open.fired_at === change.fired_at));
   return alert && isActive(alert) ? alertTone(alert) : 'unknown';
 }
 
@@ -388,7 +393,7 @@ function drawHistory() {
     element.children[0].title = stamp(change.at);
     setTone(element.children[1], changeTone(change, alerts));
     setText(element.children[1], textOf(change.state));
-    setText(element.children[2], `${change.state === 'event' ? textOf(change.subject) : headlineOf(change)}: ${textOf(change.message)}`);
+    setText(element.children[2], `${change.state === 'event' || change.part ? textOf(change.subject) : headlineOf(change)}: ${textOf(change.message)}`);
   });
 }
 
@@ -463,6 +468,7 @@ function render() {
   document.title = `${tone === 'ok' ? '' : `${words} – `}${textOf(state.cluster)} – cx`;
   byId('errors').hidden = errors.length === 0;
   draw(byId('errors'), errors, (error) => error, (error) => make('li', '', error), () => {});
+  drawDown(rows);
   drawAlerts(rows);
   drawServices();
   drawPanels(rows);
@@ -487,12 +493,13 @@ async function fetchJson(path) {
 
 async function fetchHistory() {
   const minute = Math.floor(Date.now() / 60000); // a boot changes no alert
-  const wanted = minute + JSON.stringify(listOf(state.alerts).map((alert) => [alert.key, alert.state, alert.fired_at, alert.resolved_at]));
+  const wanted = minute + JSON.stringify(listOf(state.alerts).map((alert) => [alert.key, alert.state, alert.fired_at, alert.resolved_at, listOf(alert.parts).map((part) => part.part)]));
   if (wanted === historyOf) return;
   historyOf = wanted;
   try {
     const answer = await fetchJson('api/v1/history');
-    alertChanges = [...listOf(answer.history), ...listOf(answer.events)].sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+    alertChanges = [...listOf(answer.history).filter((change) => !change.parts), ...listOf(answer.events), ...listOf(answer.parts)]
+      .sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
     drawAlerts(nodeRows());
   } catch {
     historyOf = null;

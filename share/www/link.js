@@ -13,7 +13,7 @@ const isLinked = (card) => [card, ...card.follows].some((alert) => alert.key ===
 function describeLink(key, card) {
   const isWanted = (alert) => alert.key === key;
   if (card) return ['unknown', isWanted(card) ? '' : `“${headlineOf(card.follows.find(isWanted))}” follows from this:`];
-  const known = listOf(state.alerts).find(isWanted) ?? alertChanges.filter((change) => isWanted(change) && change.fired_at).pop();
+  const known = listOf(state.alerts).find(isWanted) ?? alertChanges.filter((change) => isWanted(change) && change.fired_at && !change.part).pop();
   if (known?.state === 'resolved') return ['ok', `This alert is over: ${headlineOf(known)}. It ended ${ago(known.resolved_at)} ago, at ${bothClocks(known.resolved_at)}.`];
   return ['unknown', `The watcher on ${textOf(state.watcher)} does not know the alert of this link. It may be long over, or only another host sees it.`];
 }

@@ -209,6 +209,23 @@ answers() {
     refute_regex "$answer" 'Hosts|Settings|1 of 1|all nodes'
 }
 
+@test "a bad night on a phone: what is down is on the first screen, each site has its own age, and no time is raw" {
+    local size
+    start_daemon sample "$CX_ROOT/test/sample_dashboard.py" "$CX_NETWORK.11" --lone night
+    wait_until 10 grep -q '^http:' "$BATS_TEST_TMPDIR/sample.log"
+    open_page "$(grep '^http:' "$BATS_TEST_TMPDIR/sample.log")"
+    shows 20 '#services > li[data-service^="site:"]' 12
+    for size in 390x844 360x640; do
+        browse --argjson width "${size%x*}" --argjson height "${size#*x}" '{do: "window", $width, $height, touch: true}'
+        browse --arg script "return /radio.*shop/.test(byId('down').innerText) && document.documentElement.scrollWidth <= ${size%x*} &&
+            byId('down').getBoundingClientRect().bottom < ${size#*x}" '{do: "wait", seconds: 5, is: true, $script}'
+        shoot "night-$size"
+    done
+    browse '{do: "run", script: "return document.body.innerText"}'
+    assert_regex "$answer" 'radio.example.org/ answers 502[\n]+for 3 min.*shop.example.org/ answers 502[\n]+for 25 min'
+    refute_regex "$answer" '[0-9]T[0-9]{2}:|[0-9]{10}'
+}
+
 @test "a click silences one site, and the alert of the other one still fires" {
     start_cluster 1
     mkdir -p "$dir/node-1/etc/services"

@@ -29,6 +29,7 @@ static const struct {
     {"/dashboard.js", "www/dashboard.js", "text/javascript; charset=utf-8"},
     {"/charts.js", "www/charts.js", "text/javascript; charset=utf-8"},
     {"/services.js", "www/services.js", "text/javascript; charset=utf-8"},
+    {"/parts.js", "www/parts.js", "text/javascript; charset=utf-8"},
     {"/panels.js", "www/panels.js", "text/javascript; charset=utf-8"},
     {"/link.js", "www/link.js", "text/javascript; charset=utf-8"},
     {"/dashboard.css", "www/dashboard.css", "text/css; charset=utf-8"},

@@ -6,7 +6,7 @@
 #include "health/commands/request_guard.h"
 #include "http/server.h"
 
-enum { WATCH_DASHBOARD_FILES = 8 };
+enum { WATCH_DASHBOARD_FILES = 9 };
 
 struct watch_dashboard {
     watch_dashboard_options options;
