@@ -44,7 +44,7 @@ bool cx_health_report(const char *data_dir, int64_t history_ms, json_t **report,
     CX_AUTO(cx_json_free) json_t *state = NULL;
     CX_AUTO(cx_json_free) json_t *silences = NULL;
     CX_AUTO(cx_json_free) json_t *outbox = NULL;
-    CX_AUTO(cx_json_free) json_t *changes = NULL, *events = NULL;
+    CX_AUTO(cx_json_free) json_t *changes = NULL, *events = NULL, *parts = NULL;
     int64_t wall_ms = cx_wall_ms();
 
     if (!cx_health_store_open(data_dir, true, &store, err) ||
@@ -52,13 +52,14 @@ bool cx_health_report(const char *data_dir, int64_t history_ms, json_t **report,
         !cx_health_store_silences(store, false, wall_ms, &silences, err) ||
         !cx_health_store_waiting(store, &outbox, NULL, err) ||
         (history_ms > 0 && !cx_health_store_history(store, wall_ms - history_ms, HISTORY_MAX,
-                                                    &changes, &events, err)))
+                                                    &changes, &events, &parts, err)))
         return false;
     *report = json_pack("{s:o, s:O, s:O, s:o, s:b}", "state",
                         state != NULL ? json_object() : json_null(), "silences", silences, "outbox",
                         outbox, "changes", changes != NULL ? CX_TAKE(changes) : json_array(),
                         "watched", is_watched(data_dir));
     json_object_set(*report, "events", events);
+    json_object_set(*report, "parts", parts);
     for (size_t i = 0; i < CX_COUNT(keys); i++)
         json_object_set(json_object_get(*report, "state"), keys[i],
                         json_object_get(state, keys[i]));

@@ -200,7 +200,7 @@ static bool read_rows(cx_statement *statement, json_t **list, cx_err *err)
 }
 
 bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t max, json_t **changes,
-                             json_t **events, cx_err *err)
+                             json_t **events, json_t **parts, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *rows = NULL;
     json_t *row;
@@ -218,8 +218,17 @@ bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t ma
         return false;
     *changes = json_array();
     *events = json_array();
-    json_array_foreach (rows, at, row)
-        json_array_append(cx_json_has_text(row, "state", "event") ? *events : *changes, row);
+    *parts = json_array();
+    json_array_foreach (rows, at, row) {
+        bool has_ended = json_is_string(json_object_get(row, "resolved_at"));
+
+        if (json_object_get(row, "part") == NULL) {
+            json_array_append(cx_json_has_text(row, "state", "event") ? *events : *changes, row);
+            continue;
+        }
+        json_object_set_new(row, "state", json_string(has_ended ? "resolved" : "firing"));
+        json_array_append(*parts, row);
+    }
     return true;
 }
 

@@ -37,9 +37,10 @@ typedef struct cx_health_turn {
 CX_MUST_CHECK bool cx_health_store_save(cx_health_store *store, const cx_health_turn *turn,
                                         size_t *refused, cx_err *err);
 
-/* Changes of alerts since then, and events of hosts: oldest first, and together at most `max` of the newest. */
+/* Changes of alerts since then, events of hosts, and outages of sites and units: oldest first, and together at most `max` of the newest. */
 CX_MUST_CHECK bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t max,
-                                           json_t **changes, json_t **events, cx_err *err);
+                                           json_t **changes, json_t **events, json_t **parts,
+                                           cx_err *err);
 
 /* ---- outbox: each action has a lane of its own. About one alert everything is sent in order. A batch has
  * either failures or all-clears. */

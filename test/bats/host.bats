@@ -113,3 +113,36 @@ disks() {
     assert_error config
     [[ $stderr == *'ignore_mounts[0]'* ]]
 }
+
+# units_fail NAME…: the stand-in for the node reports these units as failed.
+units_fail() {
+    answers "$(all_say ".services = {written_at: (now | todate), services: [], host: {failed_units: $(jq -nc '$ARGS.positional' --args "$@")}}")"
+}
+
+history_is() {
+    [[ $(cx-health alerts --history 1h | jq -r '[.parts[] | "\(.part) \(.state)"] | join(", ")') == "$1" ]]
+}
+
+@test "host: each unit has its own line in the status, and its own beginning and end in a history that outlives the watcher" {
+    write_policies '  warning: [{name: unit_failed, condition: failed_units, duration: 0s, action: page}]'
+    start_fake "$(all_say)"
+    units_fail a.service
+    start_watch
+    wait_until 20 history_is 'a.service firing'
+    units_fail a.service b.service
+    wait_until 20 history_is 'a.service firing, b.service firing'
+    run timeout 20 script -qec 'cx-health' /dev/null </dev/null
+    assert_line --regexp '^ +a.service has failed.?$'
+    assert_line --regexp '^ +b.service has failed.?$'
+
+    stop_daemon watch KILL
+    units_fail a.service
+    start_watch
+    wait_until 20 history_is 'a.service firing, b.service firing, b.service resolved'
+    run --separate-stderr cx-health alerts --history 1h
+    validate_schema cx-health-alerts
+    assert_json '.parts[1].since == .parts[2].since and .parts[0].since < .parts[1].since' true
+    assert_json '[.alerts[] | select(.name == "unit_failed").state], .events' $'["firing"]\n[]'
+    run timeout 20 script -qec 'cx-health alerts --history 1h' /dev/null </dev/null
+    assert_output --partial b.service
+}

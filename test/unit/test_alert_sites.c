@@ -145,6 +145,98 @@ static void the_newest_site_leads_the_title_and_gets_the_commands(void **state)
                            " service_down websites.shop "));
 }
 
+/* Compares the history of the sites: "SECOND MESSAGE;" for each beginning and end. */
+static void expect_outages(const struct world *world, const char *expected)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer records = {0};
+    const json_t *change;
+    size_t at;
+
+    json_array_foreach (world->scene.changes, at, change)
+        if (json_object_get(change, "part") != NULL)
+            cx_buffer_addf(&records, "%d %s;",
+                           (int)((cx_json_time_or_zero(change, "at") - start_ms) / 1000),
+                           cx_json_text_or_empty(change, "message"));
+    assert_string_equal((const char *)records.data, expected);
+}
+
+static void a_site_gets_its_own_all_clear_and_history_while_another_fails(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    set_status(world.old, "critical");
+    expect_within(&world, 100, "old.org is failing on node-1;");
+    set_status(world.shop, "critical");
+    expect_within(&world, 100, "shop.org, old.org are failing on node-1;");
+    set_status(world.shop, "ok");
+    expect_within(&world, 100, "");
+    set_status(world.shop, "critical");
+    expect_within(&world, 100, "");
+    set_status(world.shop, "ok");
+    expect_within(&world, 290, "");
+    expect_within(&world, 1000, "shop.org has recovered;");
+    assert_string_equal(cx_json_text_or_empty(world.last, "status"), "firing");
+    set_status(world.old, "ok");
+    expect_within(&world, 600, "old.org has recovered on node-1;");
+    expect_outages(&world, "10 old.org: ;110 shop.org: ;210 shop.org has recovered;310 shop.org: ;"
+                           "410 shop.org has recovered;1700 old.org has recovered;");
+}
+
+static void sites_that_recover_together_share_an_all_clear(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    set_status(world.old, "critical");
+    set_status(world.shop, "critical");
+    expect_within(&world, 100, "old.org, shop.org are failing on node-1;");
+    set_status(world.shop, "ok");
+    expect_within(&world, 20, "");
+    set_status(world.old, "ok");
+    expect_within(&world, 600, "old.org, shop.org have recovered on node-1;");
+}
+
+static void a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    set_status(world.old, "warning");
+    expect_within(&world, 1800, "old.org has a warning on node-1;");
+    set_status(world.shop, "warning");
+    expect_within(&world, 20, "");
+    assert_string_equal(
+        cx_alerts_find(world.scene.alerts, "service_not_well", "websites")->headline,
+        "old.org has a warning on node-1");
+    expect_within(&world, 1800, "shop.org, old.org have a warning on node-1;");
+}
+
+static void a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts(void **state)
+{
+    static const char *const pages[] = {"app is failing on node-1;",
+                                        "shop.org is failing on node-1;"};
+
+    (void)state;
+    for (size_t first = 0; first < 2; first++) {
+        CX_AUTO(world_close) struct world world;
+
+        world_open(&world);
+
+        json_t *checks[] = {add_site(&world, "app.containers", ""), world.shop};
+
+        json_object_del(checks[0], "site");
+        set_status(checks[first], "critical");
+        expect_within(&world, 60, pages[first]);
+        set_status(checks[1 - first], "critical");
+        expect_within(&world, 170, "");
+        expect_within(&world, 30, pages[1 - first]);
+    }
+}
+
 static void a_site_that_is_dropped_has_not_recovered(void **state)
 {
     CX_AUTO(world_close) struct world world;
@@ -213,7 +305,7 @@ static json_t *outcome_of(struct failing check)
                      cx_json_time(start_ms + check.checked_s * 1000));
 }
 
-static void a_boot_a_queued_start_and_a_site_get_their_time(void **state)
+static void a_boot_a_stop_a_queued_start_and_a_site_get_their_time(void **state)
 {
     static const struct {
         struct failing check, other;
@@ -229,6 +321,10 @@ static void a_boot_a_queued_start_and_a_site_get_their_time(void **state)
         {{"site", 900, 960}, {"site", 940, 940}, false},
         {{"plain", 10, 300}, {"queued", 10, 300}, true},
         {{"plain", 10, 310}, {"queued", 10, 310}, false},
+        {{"stopped", 900, 959}, {0}, true},
+        {{"stopped", 900, 960}, {0}, false},
+        {{"plain", 895, 950}, {"stopped", 900, 950}, true},
+        {{"running_ms", 900, 910}, {"stopped", 900, 910}, false},
     };
 
     (void)state;
@@ -383,10 +479,14 @@ int main(void)
         cmocka_unit_test(a_silenced_site_hides_neither_page_nor_all_clear_of_another),
         cmocka_unit_test(a_silence_covers_its_site_or_the_whole_service_until_its_end),
         cmocka_unit_test(the_newest_site_leads_the_title_and_gets_the_commands),
+        cmocka_unit_test(a_site_gets_its_own_all_clear_and_history_while_another_fails),
+        cmocka_unit_test(sites_that_recover_together_share_an_all_clear),
+        cmocka_unit_test(a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time),
+        cmocka_unit_test(a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts),
         cmocka_unit_test(a_site_that_is_dropped_has_not_recovered),
         cmocka_unit_test(a_page_names_a_unit_that_has_failed_lately),
         cmocka_unit_test(what_may_be_starting_gets_neither_page_nor_all_clear),
-        cmocka_unit_test(a_boot_a_queued_start_and_a_site_get_their_time),
+        cmocka_unit_test(a_boot_a_stop_a_queued_start_and_a_site_get_their_time),
         cmocka_unit_test(the_fifth_short_outage_in_a_row_pages),
         cmocka_unit_test(a_site_is_named_by_its_url_without_secrets),
     };

@@ -144,6 +144,7 @@ cx_alert *cx_alerts_add(cx_alerts *alerts, const char *name, const char *subject
     cx_alert_copy(alert->name, sizeof alert->name, name);
     cx_alert_copy(alert->subject, sizeof alert->subject, subject);
     alert->recovered_sites = json_object();
+    alert->outages = json_object();
     alerts->items[alerts->count++] = alert;
     cx_map_put(alerts->by_key, alert->key, alert);
     return alert;
@@ -155,6 +156,8 @@ static void free_alert(cx_alert *alert)
     cx_json_free(&alert->parts);
     cx_json_free(&alert->failures);
     cx_json_free(&alert->recovered_sites);
+    cx_json_free(&alert->outages);
+    cx_json_free(&alert->lines);
     cx_json_free(&alert->affected);
     cx_free(&alert);
 }

@@ -18,7 +18,8 @@
  * node. It is told again when it gets a part that nobody was told of.
  *
  * The sites of the service `websites` share its alerts, but each can be the subject of a silence. The alert then speaks of the
- * others, and sends their all-clear although it still fires.
+ * others, and sends their all-clear although it still fires. Without a silence, a site's all-clear is a notice that the alert
+ * still fires, with "recovered_sites": a receiver that keeps incidents must not close this one.
  *
  * Many watchers hold the same state. They have an order for each alert: those that are best able to send it (cx_alert_ability)
  * first, and among them by rendezvous hashing. The first sends at once. What nobody has confirmed, the next one sends
@@ -142,6 +143,9 @@ typedef struct cx_alert {
     /* Of a service, as last seen failing: [{"part","check","node_id","status","message"}], each with its cx_alerts_probe. NULL else. */
     json_t *failures;
     json_t *recovered_sites; /* {"SITE":since}: somebody was told of them, and they have settled */
+    /* {"SITE or UNIT":{"part","message","since","fired_at","sent_at"}}: those that fail now, the newest last. */
+    json_t *outages;
+    json_t *lines; /* the "lines" of the check, while it fires. NULL: none. */
     json_t *
         affected; /* of a node that is down: the names of the services that went with it. NULL else. */
 } cx_alert;
@@ -205,7 +209,8 @@ const cx_alert *cx_alerts_find(const cx_alerts *alerts, const char *name, const 
 bool cx_alert_is_about(const cx_alert *alert, const char *subject);
 
 /* ---- looks: each change of a state is appended to `changes` as cx_alert_to_json prints it, with
- * "at" and, for a pending one that went away, the state "cleared" */
+ * "at" and, for a pending one that went away, the state "cleared". The beginning and the end of a site's or
+ * a unit's outage have the state "event", and its name as "part". */
 
 /* Check objects (checks/check.h) of one look; one may have "parts", a list of names, and
  * "causes", {"PART": the part that it fails with}. max_agents: what the conditions' symbol stands for. Gossip

@@ -138,6 +138,12 @@ static void fold_alert(const struct folding *folding, const cx_alert_rule *rule,
             json_array_append(own, failure);
         is_due |= !is_folded && holds;
     }
+    /* A site that has only begun to fail must not borrow the age of another site's alert. */
+    for (size_t i = json_array_size(own); i-- > 0;)
+        if (cx_alert_is_early_part(
+                alert, json_object_get(alert->parts,
+                                       cx_json_text_or_empty(json_array_get(own, i), "part"))))
+            json_array_remove(own, i);
     if (is_due)
         alert->inhibited_by[0] = alert->cause_subject[0] = '\0';
     describe_alert(folding, rule, alert, is_due ? own : alert->failures);

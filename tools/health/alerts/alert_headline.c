@@ -211,7 +211,14 @@ void cx_alert_describe_recovered_sites(const cx_alert *alert, json_t *notice)
     json_object_set_new(notice, "headline", cx_json_text((const char *)text.data));
     json_object_set(notice, "site_since",
                     json_object_iter_value(json_object_iter(alert->recovered_sites)));
-    json_object_set_new(notice, "message", json_string("only silenced sites still fail"));
+    json_object_set_new(notice, "recovered_sites", json_deep_copy(alert->recovered_sites));
+    if (alert->is_silenced_by_sites)
+        json_object_set_new(notice, "message", json_string("only silenced sites still fail"));
+    else if (cx_alert_is_recovering(alert))
+        json_object_set_new(notice, "message",
+                            json_string("the others answer again, and their all-clear follows"));
+    else
+        json_object_set_new(notice, "message", cx_alert_headline(alert));
 }
 
 void cx_alert_describe_end(cx_alert *alert, const cx_alert_rule *rule)

@@ -35,6 +35,8 @@ json_t *cx_alert_to_json(const cx_alert *alert)
     json_object_set_new(json, "affected",
                         alert->affected != NULL ? json_deep_copy(alert->affected) : json_array());
     json_object_set_new(json, "recovering", json_boolean(cx_alert_is_recovering(alert)));
+    if (json_object_size(alert->outages) > 0)
+        json_object_set_new(json, "parts", cx_alert_list_outages(alert));
     return json;
 }
 
@@ -199,6 +201,9 @@ static void read_folding(const json_t *json, cx_alert *alert)
     cx_alert_copy(alert->headline, sizeof alert->headline, cx_json_text_or_empty(json, "headline"));
     alert->failures = json_is_array(failures) ? json_deep_copy(failures) : NULL;
     alert->affected = json_is_array(affected) ? json_deep_copy(affected) : NULL;
+    json_object_update_new(alert->outages, json_deep_copy(json_object_get(json, "outages")));
+    json_object_update_new(alert->recovered_sites,
+                           json_deep_copy(json_object_get(json, "recovered_sites")));
 }
 
 static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where, cx_err *err)
@@ -317,6 +322,10 @@ static json_t *alert_state(const cx_alert *alert)
         json_object_set_new(json, "affected", json_deep_copy(alert->affected));
     if (alert->parts != NULL)
         json_object_set_new(json, "parts", json_deep_copy(alert->parts));
+    if (json_object_size(alert->outages) > 0)
+        json_object_set_new(json, "outages", json_deep_copy(alert->outages));
+    if (json_object_size(alert->recovered_sites) > 0)
+        json_object_set_new(json, "recovered_sites", json_deep_copy(alert->recovered_sites));
     if (alert->has_value)
         json_object_set_new(json, "value", cx_json_figure(alert->value));
     return json;

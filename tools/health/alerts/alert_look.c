@@ -44,6 +44,7 @@ static void resolve_alert(cx_alert *alert, const cx_alert_rule *rule, const char
     alert->resolved_ms = wall_ms;
     cx_alert_say(alert, message);
     cx_alert_describe_end(alert, rule);
+    cx_alert_track_outages(alert, NULL, wall_ms, changes);
     note_change(alert, NULL, wall_ms, changes);
 }
 
@@ -116,8 +117,10 @@ static void update_trouble(cx_alerts *alerts, cx_alert *alert, const struct look
         alert->holds_ms = 0;
     alert->observed_ms = look->wall_ms;
     cx_alerts_see_parts(alerts, alert, look->rule, look->check, look->wall_ms);
-    if (alert->state == CX_ALERT_FIRING)
+    if (alert->state == CX_ALERT_FIRING) {
+        cx_alert_track_outages(alert, look->check, look->wall_ms, changes);
         return;
+    }
     if (look->seen == SEEN_COMING)
         alert->holds_ms = 0;
     else if (alert->holds_ms == 0 || alert->holds_ms > look->wall_ms)
@@ -126,6 +129,7 @@ static void update_trouble(cx_alerts *alerts, cx_alert *alert, const struct look
         alert->state = CX_ALERT_FIRING;
         alert->fired_ms = look->wall_ms;
         put_before(alerts, alert->key, look->wall_ms);
+        cx_alert_track_outages(alert, look->check, look->wall_ms, changes);
     }
     if (began || alert->state == CX_ALERT_FIRING)
         note_change(alert, NULL, look->wall_ms, changes);
@@ -187,6 +191,7 @@ static void update_clear(cx_alerts *alerts, cx_alert *alert, const struct look *
         return;
     case CX_ALERT_FIRING:
         cx_alerts_see_parts(alerts, alert, look->rule, NULL, look->wall_ms);
+        cx_alert_track_outages(alert, NULL, look->wall_ms, changes);
         if (alert->clears == 0 || alert->clear_ms > look->wall_ms)
             alert->clear_ms = look->wall_ms;
         if (look->seen == SEEN_NEAR)

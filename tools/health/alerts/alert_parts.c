@@ -7,6 +7,8 @@
 enum {
     NAMES_MAX = 300,           /* bytes in a message; no name is added behind them */
     CAUSE_LATE_MS = 60 * 1000, /* a cause may be noticed so much later than what follows from it */
+    TOGETHER_MS = 30 * 1000,   /* one repair is seen by all checks within this time */
+    ALL_CLEAR_GAP_MS = 60 * 1000, /* a site's all-clear keeps this distance from the last notice */
 };
 
 static bool holds(const json_t *part)
@@ -118,6 +120,7 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
             note_relations(check, name, part);
         }
         json_object_set_new(part, "seen_ms", json_integer(wall_ms));
+        json_object_del(part, "is_removed");
         if (cx_json_list_has(json_object_get(check, "latent_parts"), name))
             json_object_set_new(part, "is_latent", json_true());
         cx_alert_note_own_disk(check, name, wall_ms, part);
@@ -167,6 +170,29 @@ static bool is_unfolding(const cx_alert *alert, const json_t *part)
     return false;
 }
 
+bool cx_alert_is_early_part(const cx_alert *alert, const json_t *part)
+{
+    int64_t since_ms = cx_json_int_or_zero(part, "since_ms");
+
+    return alert->state == CX_ALERT_FIRING && json_object_get(part, "website") != NULL &&
+           !holds(part) && since_ms > alert->fired_ms && since_ms > alert->worse_ms;
+}
+
+bool cx_alert_owes_all_clear(const cx_alert *alert, const cx_alert_notice *notice, int64_t wall_ms)
+{
+    const char *name;
+    json_t *part;
+
+    /* A warning also ends when its site goes down. Without parts, the end of the alert is near. */
+    if (json_object_size(alert->recovered_sites) == 0 || json_object_size(alert->parts) == 0 ||
+        strcmp(alert->severity, "critical") != 0 || wall_ms - notice->at_ms < ALL_CLEAR_GAP_MS)
+        return false;
+    json_object_foreach (alert->parts, name, part)
+        if (wall_ms - cx_json_int_or_zero(part, "seen_ms") >= CX_ALERT_SETTLE_MS - TOGETHER_MS)
+            return false;
+    return true;
+}
+
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told)
 {
     const char *name;
@@ -174,6 +200,7 @@ void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told)
 
     json_object_foreach (alert->parts, name, part)
         if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
+            !cx_alert_is_early_part(alert, part) &&
             (!is_folded_part(part) || is_unfolding(alert, part)))
             cx_fingerprints_add(told, cx_fingerprint(name));
 }

@@ -20,6 +20,15 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
 /* The names of the parts that hold now and are not among `told`, with commas; NULL: none. Caller owns. */
 char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told);
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told);
+/* Whether this is the part of a site that has not failed for the rule's duration, in an alert that fired before it. */
+bool cx_alert_is_early_part(const cx_alert *alert, const json_t *part);
+/* Whether the recovered sites get an all-clear of their own now. Sites that recover together share one. */
+bool cx_alert_owes_all_clear(const cx_alert *alert, const cx_alert_notice *notice, int64_t wall_ms);
+/* alert_outages.c. Takes the look at a firing alert, or none (NULL), and appends what has begun or ended to `changes`. */
+void cx_alert_track_outages(cx_alert *alert, const json_t *check, int64_t wall_ms, json_t *changes);
+void cx_alert_note_sent_outages(cx_alert *alert, const cx_alert_notice *notice);
+/* [{"part","message","since","fired_at","sent_at"}], the newest first. New reference. */
+json_t *cx_alert_list_outages(const cx_alert *alert);
 /* Marks a part as following from `host`, or from none (NULL). Such a part is no news. False: it does not hold yet. */
 bool cx_alert_fold_part(const cx_alerts *alerts, cx_alert *alert, const char *name,
                         const char *host, int64_t wall_ms);

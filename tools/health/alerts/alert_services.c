@@ -155,14 +155,51 @@ static void clear_removed_checks(const cx_alert_rules *rules, const json_t *chec
     }
 }
 
-/* A check that may be starting is left out, unless it has paged already: then it must not get an all-clear. */
-static bool is_in_grace(const cx_alerts *alerts, const json_t *check, const char *service,
-                        const char *name)
+/* Tells whether the service is a Compose project, by the check that its template has. */
+static bool is_project(const json_t *checks, const char *service)
+{
+    CX_AUTO(cx_free) char *name = cx_format("%s.containers", service);
+
+    return cx_json_find(checks, "name", name) != NULL;
+}
+
+/* Tells whether the check is of a site on a host where a Compose project has just paged, or the other way round. That is mostly
+ * one outage, and somebody is awake for it. */
+static bool follows_page(const cx_alerts *alerts, const json_t *checks, const json_t *check,
+                         const char *service, int64_t wall_ms)
+{
+    enum { AWAKE_MS = 4 * 60 * 1000 };
+    bool is_site = json_object_get(check, "site") != NULL;
+
+    if (!cx_json_has_text(check, "status", "critical") || !(is_site || is_project(checks, service)))
+        return false;
+    for (size_t i = 0; i < alerts->count; i++) {
+        const cx_alert *other = alerts->items[i];
+        const cx_alert_notice *notice = cx_alerts_notice(alerts, other->key);
+        int64_t failed_ms = other->worse_ms > other->fired_ms ? other->worse_ms : other->fired_ms;
+
+        if (notice != NULL && notice->firing && notice->at_ms >= failed_ms &&
+            failed_ms <= wall_ms && wall_ms - failed_ms < AWAKE_MS &&
+            strcmp(other->severity, "critical") == 0 &&
+            cx_json_find(other->failures, "node_id", cx_json_text_or_empty(check, "node_id")) !=
+                NULL &&
+            (is_site ? is_project(checks, other->subject)
+                     : strcmp(other->subject, CX_SERVICE_WEBSITES) == 0))
+            return true;
+    }
+    return false;
+}
+
+/* A check that may be starting, or that follows a page, is left out, unless it has paged already: then it must not get an
+ * all-clear. */
+static bool is_in_grace(const cx_alerts *alerts, const json_t *checks, const json_t *check,
+                        const char *service, const char *name, int64_t wall_ms)
 {
     CX_AUTO(cx_free) char *part = NULL;
     const cx_alert *alert;
 
-    if (json_object_get(check, "may_be_starting") == NULL)
+    if (json_object_get(check, "may_be_starting") == NULL &&
+        !follows_page(alerts, checks, check, service, wall_ms))
         return false;
     part = part_name(check, name);
     alert = cx_alerts_find(alerts, cx_checks[CX_CHECK_SERVICE_CRITICAL].alerts[0].name, service);
@@ -190,7 +227,7 @@ static void look_at_service(const cx_alerts *alerts, const cx_alert_rules *rules
             add_worst(alerts, looks, check, service, wall_ms);
             continue;
         }
-        if (is_in_grace(alerts, check, service, own))
+        if (is_in_grace(alerts, checks, check, service, own, wall_ms))
             continue;
         if (strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0)
             add_failure(alerts, &critical, check, own, wall_ms);
@@ -257,6 +294,7 @@ static void keep_failures(const cx_alerts *alerts, const cx_alert *alert, const 
         if (is_over && result == NULL) {
             json_object_set_new(failure, "is_removed", json_true());
             json_object_del(json_object_get(alert->parts, part), "website");
+            json_object_set_new(json_object_get(alert->parts, part), "is_removed", json_true());
         }
         if (is_over || cx_json_list_has(json_object_get(look, "parts"), part))
             continue;

@@ -24,6 +24,7 @@ enum telling {
     TELL_WORSE,
     TELL_MISSED, /* to receivers that have not heard of it */
     TELL_AGAIN,
+    TELL_RECOVERED, /* some of its sites, while it still fires */
     TELL_RESOLVED,
 };
 
@@ -158,7 +159,14 @@ static enum telling telling_of_firing(const cx_alerts *alerts, const cx_alert_ru
     if ((alert->clears == 0 && (alert->muted || is_reminder_due(alerts, rule, notice, wall_ms))) ||
         (notice->given_up && wall_ms - notice->at_ms >= CX_ALERT_AGAIN_MS))
         return TELL_AGAIN;
-    return news;
+    if (news != TELL_NOTHING || !cx_alert_owes_all_clear(alert, notice, wall_ms))
+        return news;
+    /* A notice does not say whose all-clear it was. So that is left to the watcher that sent the last one. */
+    if (strcmp(notice->by, alerts->self) == 0 ||
+        !cx_alerts_is_watching(alerts, watchers, notice->by))
+        return TELL_RECOVERED;
+    json_object_clear(alert->recovered_sites);
+    return TELL_NOTHING;
 }
 
 /* A node that has just come back may fail again. While the all-clear waits, the first page still stands, and the next
@@ -253,23 +261,27 @@ static json_t *make_notice(const cx_alerts *alerts, const cx_alert *alert,
     char *id = cx_format("%s-%" PRIx64 "-%c", alert->key, (uint64_t)wall_ms, resolved ? 'r' : 'f');
     CX_AUTO(cx_free) char *runbook = choose_command(alerts, alert, rule);
     json_t *actions = rule != NULL ? json_deep_copy(rule->actions) : json_array();
-    json_t *notice =
-        json_pack("{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
-                  "s:o, s:b}",
-                  "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
-                  cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing",
-                  "subject", cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher",
-                  alerts->self, "since", cx_json_time(alert->since_ms), "at", cx_json_time(wall_ms),
-                  "value", alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit",
-                  alert->unit, "message", cx_json_text(alert->message), "description",
-                  cx_json_text(rule != NULL ? rule->description : ""), "runbook",
-                  cx_json_text(runbook), "actions", actions != NULL ? actions : json_array(),
-                  "again", telling == TELL_AGAIN || telling == TELL_MISSED);
+    json_t *notice = json_pack(
+        "{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
+        "s:o, s:b}",
+        "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
+        cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing", "subject",
+        cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher", alerts->self, "since",
+        cx_json_time(alert->since_ms), "at", cx_json_time(wall_ms), "value",
+        alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit", alert->unit,
+        "message", cx_json_text(alert->message), "description",
+        cx_json_text(rule != NULL ? rule->description : ""), "runbook", cx_json_text(runbook),
+        "actions", actions != NULL ? actions : json_array(), "again",
+        telling == TELL_AGAIN || telling == TELL_MISSED || telling == TELL_RECOVERED);
 
     json_object_set_new(notice, "headline", cx_alert_headline(alert));
     json_object_set_new(notice, "affected",
                         alert->affected != NULL ? json_deep_copy(alert->affected) : json_array());
-    if (!resolved)
+    if (!resolved && json_object_size(alert->outages) > 0)
+        json_object_set_new(notice, "parts", cx_alert_list_outages(alert));
+    if (!resolved && json_array_size(alert->lines) > 1)
+        json_object_set_new(notice, "lines", json_deep_copy(alert->lines));
+    if (!resolved && telling != TELL_RECOVERED)
         cx_alert_add_site_fields(alerts, alert, notice);
     else if (alert->state == CX_ALERT_FIRING)
         cx_alert_describe_recovered_sites(alert, notice);
@@ -291,6 +303,9 @@ static void address_notice(const cx_alert_rules *rules, const cx_alert *alert,
         CX_AUTO(cx_free) char *message = cx_format("also failing: %s. %s", names, alert->message);
 
         json_object_set_new(document, "message", cx_json_text(message));
+        json_array_insert_new(
+            json_object_get(document, "lines"), 0,
+            json_pack("{s:o}", "message", json_sprintf("also failing: %s", names)));
     }
     /* A receiver that has not heard of the beginning does not get the end. */
     if (telling == TELL_RESOLVED && before->audience == CX_ALERT_TO_LOG)
@@ -360,6 +375,8 @@ static void tell_alert(cx_alerts *alerts, const cx_alert_rules *rules, cx_alert 
     address_notice(rules, alert, rule, telling, notice, document);
     json_array_append_new(notices, document);
 
+    if (telling == TELL_RECOVERED)
+        json_object_clear(alert->recovered_sites);
     notice->firing = telling != TELL_RESOLVED;
     notice->delivered = notice->given_up = false;
     cx_alert_copy(notice->by, sizeof notice->by, alerts->self);
@@ -386,6 +403,9 @@ void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_lis
         for (size_t i = 0; i < alerts->count; i++)
             if (cx_alert_about_of(rules, alerts->items[i]) == order[pass])
                 tell_alert(alerts, rules, alerts->items[i], watchers, wall_ms, notices);
+    for (size_t i = 0; i < alerts->count; i++)
+        cx_alert_note_sent_outages(alerts->items[i],
+                                   cx_alerts_notice(alerts, alerts->items[i]->key));
     alerts->poll.has_ended = false;
 }
 

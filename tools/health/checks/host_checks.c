@@ -34,6 +34,7 @@ typedef struct verdict {
     cx_buffer message;
     json_t *parts, *findings, *unknown_parts;
     json_t *latent_parts; /* the parts that work until the next boot */
+    json_t *lines;        /* the message as [{"part","message"}]; NULL: it is not kept so */
     bool is_inconclusive; /* if no part fails */
 } verdict;
 
@@ -46,12 +47,21 @@ static verdict begin_verdict(cx_check_kind kind)
                      .unknown_parts = json_array()};
 }
 
+/* Adds a line about a part, or with NULL about all of them. */
+static void add_line(verdict *result, const char *part, const char *message)
+{
+    json_array_append_new(result->lines,
+                          json_pack("{s:o*, s:o}", "part", part != NULL ? cx_json_text(part) : NULL,
+                                    "message", cx_json_text(message)));
+}
+
 /* Takes the message. */
 static void add_part(verdict *result, const char *part, cx_health health, char *message)
 {
     if (health != CX_HEALTH_OK) {
         cx_buffer_addf(&result->message, "%s%s", result->message.size > 0 ? "; " : "", message);
         json_array_append_new(result->parts, cx_json_text(part));
+        add_line(result, part, message);
         result->health = health > result->health ? health : result->health;
     }
     cx_free(&message);
@@ -84,6 +94,9 @@ static void end_verdict(const host *subject, verdict *result, json_t *value, con
         json_object_set(check, "unknown_parts", result->unknown_parts);
     if (json_array_size(result->latent_parts) > 0)
         json_object_set(check, "latent_parts", result->latent_parts);
+    if (json_array_size(result->lines) > 0)
+        json_object_set(check, "lines", result->lines);
+    cx_json_free(&result->lines);
     if (result->is_inconclusive && result->health == CX_HEALTH_OK)
         cx_mark_inconclusive(check);
     cx_json_free(&result->unknown_parts);
@@ -393,8 +406,12 @@ static void add_missed(const host *subject, verdict *result)
         if (missed_needs_ignoring(entry))
             cx_list_add(&to_ignore, name);
     }
-    if (to_ignore.count > 0)
+    if (to_ignore.count > 0) {
+        size_t start = result->message.size + strlen("; ");
+
         missed_add_ignore_command(&result->message, subject->policy->ignored_units, &to_ignore);
+        add_line(result, NULL, (const char *)result->message.data + start);
+    }
 }
 
 static void check_units(const host *subject)
@@ -403,6 +420,7 @@ static void check_units(const host *subject)
     verdict result = begin_verdict(CX_CHECK_FAILED_UNITS);
     size_t i;
 
+    result.lines = json_array();
     json_array_foreach (units, i, item) {
         const char *unit = json_string_value(item);
 
@@ -411,6 +429,8 @@ static void check_units(const host *subject)
     }
     if (result.health != CX_HEALTH_OK)
         cx_buffer_add_text(&result.message, ": `systemctl status --failed` there shows why");
+    if (json_array_size(result.lines) > 1)
+        add_line(&result, NULL, "`systemctl status --failed` there shows why");
     json_array_foreach (json_object_get(subject->facts, "crash_loops"), i, item) {
         const char *unit = json_string_value(item);
 

@@ -93,15 +93,20 @@ json_t *health_list_silences(const cx_run *run, const cx_config *config)
     return json_incref(silences);
 }
 
-/* Turns the changes into what people look for: what has fired and ended, and the events among them by time. */
-static void arrange_history(json_t *changes, const json_t *events, bool has_all)
+/* Turns the changes into what people look for: what has fired and ended, and among them by time the events and the outages of
+ * sites and units. Those stand for the beginning of their alert. */
+static void arrange_history(json_t *changes, const json_t *report, bool has_all)
 {
+    CX_AUTO(cx_json_free) json_t *events = json_array();
     json_t *event;
     size_t i;
 
+    json_array_extend(events, json_object_get(report, "events"));
+    json_array_extend(events, json_object_get(report, "parts"));
     for (size_t at = json_array_size(changes); !has_all && at-- > 0;)
         if (cx_json_has_text(json_array_get(changes, at), "state", "pending") ||
-            cx_json_has_text(json_array_get(changes, at), "state", "cleared"))
+            cx_json_has_text(json_array_get(changes, at), "state", "cleared") ||
+            json_object_get(json_array_get(changes, at), "parts") != NULL)
             json_array_remove(changes, at);
     json_array_foreach (events, i, event) {
         size_t at = json_array_size(changes);
@@ -137,10 +142,12 @@ static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
                          json_object_get(report, "watched"), "evaluated_at",
                          cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox",
                          json_object_get(report, "outbox"));
-    if (option->history_ms > 0 && run->table)
-        arrange_history(list, json_object_get(report, "events"), run->verbose);
-    else
+    if (option->history_ms > 0 && run->table) {
+        arrange_history(list, report, run->verbose);
+    } else {
         json_object_set(document, "events", json_object_get(report, "events"));
+        json_object_set(document, "parts", json_object_get(report, "parts"));
+    }
     if (!run->table || option->history_ms > 0)
         return cx_emit(run, document, err);
 

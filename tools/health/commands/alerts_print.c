@@ -85,12 +85,23 @@ static void add_alert(cx_buffer *out, bool wraps, const json_t *alert)
     CX_AUTO(cx_free) char *since = minute_of(alert, "since");
     CX_AUTO(cx_buffer_free) cx_buffer label = {0};
     const char *cause = cx_json_text_or_empty(alert, "inhibited_by");
+    const json_t *parts = json_object_get(alert, "parts");
     bool is_over = section_of(alert) == OVER;
 
     add_wrapped(out, wraps, 2,
                 cx_format("%s, %s %s", cx_json_text_or_empty(alert, "headline"),
                           is_over ? "began" : "since", since));
-    add_wrapped(out, wraps, INDENT, cx_strdup(cx_json_text_or_empty(alert, "message")));
+    if (json_array_size(parts) < 2)
+        add_wrapped(out, wraps, INDENT, cx_strdup(cx_json_text_or_empty(alert, "message")));
+    else
+        for (size_t i = 0; i < json_array_size(parts); i++) {
+            CX_AUTO(cx_free) char *began = minute_of(json_array_get(parts, i), "since");
+
+            add_wrapped(out, wraps, INDENT,
+                        cx_format("%s (since %s)",
+                                  cx_json_text_or_empty(json_array_get(parts, i), "message"),
+                                  began));
+        }
     if (!is_over)
         add_affected(out, wraps, alert);
     cx_buffer_addf(&label, "%s %s", cx_json_text_or_empty(alert, "name"),

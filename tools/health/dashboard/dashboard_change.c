@@ -91,12 +91,13 @@ static void begin_job(watch_dashboard *dashboard, cx_exchange *exchange,
 
 static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
-    json_t *changes = NULL, *events = NULL;
+    json_t *changes = NULL, *events = NULL, *parts = NULL;
 
     if (!cx_health_store_history(store, cx_wall_ms() - HISTORY_MS, HISTORY_MAX, &changes, &events,
-                                 err))
+                                 &parts, err))
         return false;
-    job->answer = json_pack("{s:o, s:o}", "history", changes, "events", events);
+    job->answer =
+        json_pack("{s:o, s:o, s:o}", "history", changes, "events", events, "parts", parts);
     return true;
 }
 

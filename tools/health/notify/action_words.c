@@ -30,9 +30,15 @@ static bool is_firing(const json_t *notice)
     return strcmp(text_of(notice, "status"), "firing") == 0;
 }
 
+/* Tells whether people read the notice as an all-clear. That of a site may come while the alert still fires. */
+static bool is_all_clear(const json_t *notice)
+{
+    return !is_firing(notice) || json_object_get(notice, "recovered_sites") != NULL;
+}
+
 bool cx_notice_is_urgent(const json_t *notice)
 {
-    return is_firing(notice) && cx_json_has_text(notice, "severity", "critical");
+    return !is_all_clear(notice) && cx_json_has_text(notice, "severity", "critical");
 }
 
 static bool has_link(const json_t *notice)
@@ -89,21 +95,50 @@ static void add_headline(cx_buffer *text, const json_t *notice)
     char *plain = cx_format("%s on %s", text_of(notice, "name"), text_of(notice, "subject"));
     const char *headline = text_of(notice, "headline");
 
-    cx_buffer_add_text(text, is_firing(notice) ? "" : "Resolved: ");
+    cx_buffer_add_text(text, is_all_clear(notice) ? "Resolved: " : "");
     add_cut(text, headline[0] != '\0' ? headline : plain, HEADLINE_MAX);
 }
 
+/* Appends a line for each unit. Where the room is limited, a line ends before its advice. */
+static void add_lines(cx_buffer *text, const json_t *lines, size_t size_max)
+{
+    size_t start = text->size, at;
+    const json_t *line;
+
+    json_array_foreach (lines, at, line) {
+        const char *message = text_of(line, "message");
+        const char *advice = size_max < SIZE_MAX && json_object_get(line, "part") != NULL
+                                 ? strstr(message, ": ")
+                                 : NULL;
+        CX_AUTO(cx_free)
+        char *words =
+            cx_strndup(message, advice != NULL ? (size_t)(advice - message) : strlen(message));
+
+        if (text->size - start + strlen(words) + sizeof "\nand 999 more" > size_max) {
+            cx_buffer_addf(text, "\nand %zu more", json_array_size(lines) - at);
+            return;
+        }
+        cx_buffer_add_text(text, "\n");
+        add_cut(text, words, SIZE_MAX);
+    }
+}
+
 /* "node-3 is down, since 2026-11-24 10:00 UTC: no answer" */
-static void add_lead(cx_buffer *text, const json_t *notice, size_t why_max)
+static void add_lead(cx_buffer *text, const json_t *notice, size_t why_max, bool with_lines)
 {
     const char *since =
         json_string_value(json_object_get(notice, "site_since")) ?: text_of(notice, "since");
 
     add_headline(text, notice);
     if (strlen(since) > strlen("2026-11-24T10:00"))
-        cx_buffer_addf(text, ", %s %.10s %.5s UTC", is_firing(notice) ? "since" : "began", since,
+        cx_buffer_addf(text, ", %s %.10s %.5s UTC", is_all_clear(notice) ? "began" : "since", since,
                        since + strlen("2026-11-24T"));
-    cx_buffer_add_text(text, is_firing(notice) ? ": " : ". Now: ");
+    if (with_lines && json_object_get(notice, "lines") != NULL) {
+        cx_buffer_add_text(text, ":");
+        add_lines(text, json_object_get(notice, "lines"), why_max);
+        return;
+    }
+    cx_buffer_add_text(text, is_all_clear(notice) ? ". Now: " : ": ");
     add_cut(text, text_of(notice, "message"), why_max);
 }
 
@@ -134,12 +169,12 @@ static void add_notice(cx_buffer *text, const json_t *notice, const char *separa
     const char *runbook = text_of(notice, "runbook");
     size_t start = text->size;
 
-    add_lead(text, notice, is_short ? WHY_MAX : SIZE_MAX);
+    add_lead(text, notice, is_short ? WHY_MAX : SIZE_MAX, separator[0] == '\n');
     add_affected(text, notice, separator, is_short ? AFFECTED_MAX : SIZE_MAX);
     cx_buffer_add_text(&end, separator);
     add_cut(&end, label, is_short ? HEADLINE_MAX : SIZE_MAX);
     /* Half a command is worse than none. */
-    if (is_firing(notice) && runbook[0] != '\0' &&
+    if (!is_all_clear(notice) && runbook[0] != '\0' &&
         (!is_short ||
          text->size - start + end.size + strlen(runbook) + sizeof ". runbook: " <= NOTICE_MAX)) {
         cx_buffer_addf(text, "%srunbook: ", separator);
@@ -163,7 +198,7 @@ static void add_site_commands(cx_buffer *text, const json_t *notice, const char 
 
 static int urgency_of(const json_t *notice)
 {
-    if (!is_firing(notice))
+    if (is_all_clear(notice))
         return 0;
     return cx_notice_is_urgent(notice) ? 2 : 1;
 }
@@ -209,7 +244,7 @@ static char *make_title(const json_t *notices, bool is_short)
     if (is_short)
         add_headline(&text, first);
     else
-        add_lead(&text, first, TITLE_WHY_MAX);
+        add_lead(&text, first, TITLE_WHY_MAX, false);
     if (json_array_size(sorted) > 1)
         cx_buffer_addf(&text, " (+%zu more)", json_array_size(sorted) - 1);
     cx_buffer_add_text(&text, " [");

@@ -173,12 +173,25 @@ static bool add_long_commands(const summary_problem *problem, cx_buffer *out)
     return true;
 }
 
+/* Appends a line for each unit of a host. False: the check has no such lines. */
+static bool add_lines(const summary_problem *problem, cx_buffer *out)
+{
+    const json_t *lines = json_object_get(problem->check, "lines"), *line;
+    size_t at;
+
+    if (json_array_size(lines) < 2 || problem->hosts.count > 1)
+        return false;
+    json_array_foreach (lines, at, line)
+        layout_paragraph(out, "", cx_json_text_or_empty(line, "message"), MESSAGE_LINES_MAX);
+    return true;
+}
+
 static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
 {
     add_title(problem, wall_ms, out);
     if (add_leftovers(problem, out))
         return;
-    if (!add_long_commands(problem, out))
+    if (!add_long_commands(problem, out) && !add_lines(problem, out))
         add_messages(problem, out);
     add_list("Services there: ", &problem->services, out);
     add_list("Failing because of that: ", &problem->affected, out);

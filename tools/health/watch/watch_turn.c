@@ -61,6 +61,8 @@ static void note_changes(watch_self *watch, const json_t *changes)
         bool firing = cx_json_has_text(change, "state", "firing");
         const char *kind = cx_json_has_text(change, "state", "event") ? "host_event" : "alert";
 
+        if (json_object_get(change, "part") != NULL)
+            kind = "alert_part";
         cx_log_write(&watch->log, firing ? CX_WARN : CX_INFO, kind, "{s:O}", kind, change);
     }
     watch_outbox_add_changes(watch->outbox, changes);
