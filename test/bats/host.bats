@@ -131,9 +131,9 @@ history_is() {
     wait_until 20 history_is 'a.service firing'
     units_fail a.service b.service
     wait_until 20 history_is 'a.service firing, b.service firing'
-    run timeout 20 script -qec 'cx-health' /dev/null </dev/null
-    assert_line --regexp '^ +a.service has failed.?$'
-    assert_line --regexp '^ +b.service has failed.?$'
+    run timeout 20 script -qec 'cx-health all' /dev/null </dev/null
+    assert_line --regexp '^ +a.service has failed, since [0-9:]+ UTC'
+    assert_line --regexp '^ +b.service has failed, since [0-9:]+ UTC'
 
     stop_daemon watch KILL
     units_fail a.service
@@ -144,5 +144,5 @@ history_is() {
     assert_json '.parts[1].since == .parts[2].since and .parts[0].since < .parts[1].since' true
     assert_json '[.alerts[] | select(.name == "unit_failed").state], .events' $'["firing"]\n[]'
     run timeout 20 script -qec 'cx-health alerts --history 1h' /dev/null </dev/null
-    assert_output --partial b.service
+    assert_output --partial 'b.service has no warning any more'
 }

@@ -93,6 +93,40 @@ json_t *health_list_silences(const cx_run *run, const cx_config *config)
     return json_incref(silences);
 }
 
+static void date_lines(const json_t *report, const json_t *check)
+{
+    const json_t *saved = json_object_get(json_object_get(report, "state"), "alerts"), *alert;
+    json_t *line;
+    size_t i, j;
+
+    json_array_foreach (json_object_get(saved, "alerts"), i, alert) {
+        const json_t *outages = json_object_get(alert, "outages");
+
+        if (!cx_json_has_text(alert, "subject", cx_json_text_or_empty(check, "node_id")))
+            continue;
+        json_array_foreach (json_object_get(check, "lines"), j, line)
+            json_object_set(
+                line, "since",
+                json_object_get(json_object_get(outages, cx_json_text_or_empty(line, "part")),
+                                "since"));
+    }
+}
+
+void health_date_lines(const cx_run *run, const cx_config *config, json_t *checks)
+{
+    CX_AUTO(cx_json_free) json_t *report = NULL;
+    const json_t *check;
+    size_t at;
+
+    json_array_foreach (checks, at, check) {
+        if (json_object_get(check, "lines") == NULL)
+            continue;
+        if (report == NULL && !health_read_report(run, config, NULL, 0, &report, &(cx_err){0}))
+            return;
+        date_lines(report, check);
+    }
+}
+
 /* Turns the changes into what people look for: what has fired and ended, and among them by time the events and the outages of
  * sites and units. Those stand for the beginning of their alert. */
 static void arrange_history(json_t *changes, const json_t *report, bool has_all)

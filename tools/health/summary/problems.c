@@ -30,7 +30,9 @@ static const json_t *find_outcome(const summary_facts *facts, const json_t *chec
 
 static void note_since(summary_problem *problem, const json_t *object)
 {
-    int64_t since_ms = cx_json_time_or_zero(object, "since");
+    const json_t *lines = json_object_get(object, "lines");
+    int64_t since_ms = cx_json_time_or_zero(
+        json_array_size(lines) == 1 ? json_array_get(lines, 0) : object, "since");
 
     if (since_ms != 0 && (problem->since_ms == 0 || since_ms < problem->since_ms))
         problem->since_ms = since_ms;

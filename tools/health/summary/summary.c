@@ -174,15 +174,23 @@ static bool add_long_commands(const summary_problem *problem, cx_buffer *out)
 }
 
 /* Appends a line for each unit of a host. False: the check has no such lines. */
-static bool add_lines(const summary_problem *problem, cx_buffer *out)
+static bool add_lines(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
 {
     const json_t *lines = json_object_get(problem->check, "lines"), *line;
     size_t at;
 
     if (json_array_size(lines) < 2 || problem->hosts.count > 1)
         return false;
-    json_array_foreach (lines, at, line)
-        layout_paragraph(out, "", cx_json_text_or_empty(line, "message"), MESSAGE_LINES_MAX);
+    json_array_foreach (lines, at, line) {
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+        const char *message = cx_json_text_or_empty(line, "message");
+        const char *advice = strstr(message, ": ") ?: strchr(message, '\0');
+
+        cx_buffer_addf(&text, "%.*s", (int)(advice - message), message);
+        add_since(&text, cx_json_time_or_zero(line, "since"), wall_ms);
+        cx_buffer_add_text(&text, advice);
+        flush_paragraph(out, "", &text, MESSAGE_LINES_MAX);
+    }
     return true;
 }
 
@@ -191,7 +199,7 @@ static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buff
     add_title(problem, wall_ms, out);
     if (add_leftovers(problem, out))
         return;
-    if (!add_long_commands(problem, out) && !add_lines(problem, out))
+    if (!add_long_commands(problem, out) && !add_lines(problem, wall_ms, out))
         add_messages(problem, out);
     add_list("Services there: ", &problem->services, out);
     add_list("Failing because of that: ", &problem->affected, out);
