@@ -37,7 +37,7 @@ function drawParts(list, alert, told) {
     return line;
   }, (line, part) => {
     line.dataset.part = textOf(part.part);
-    setText(line.children[0], textOf(part.message));
+    setText(line.children[0], (alert.parts.length === 1 && textOf(alert.message)) || textOf(part.message)); // the alert's own words say more
     setText(line.children[1], partWords(alert, part, told));
   });
 }

@@ -234,9 +234,30 @@ static void a_placeholder_is_cut_between_characters_and_keeps_its_link(void **st
     }
 }
 
+static void a_phone_gets_a_line_for_each_unit_and_a_quiet_all_clear_for_a_site(void **state)
+{
+    CX_AUTO(cx_json_free)
+    json_t *notices =
+        json_pack("[{s:s, s:s, s:s, s:[{s:s, s:s}, {s:s, s:s}]}]", "status", "firing", "severity",
+                  "critical", "headline", "news", "lines", "part", "a", "message",
+                  "a has stopped: start it", "part", "b", "message", "b has failed");
+    CX_AUTO(cx_list_free) cx_list page = {0}, all_clear = {0};
+    CX_AUTO(cx_free) char *text = cx_notices_ntfy(notices, &page);
+
+    (void)state;
+    assert_non_null(strstr(text, "news:\na has stopped: start it\nb has failed\n"));
+    assert_true(cx_list_has(&page, "Priority: high"));
+    json_object_set_new(json_array_get(notices, 0), "recovered_sites", json_object());
+    cx_free(&text);
+    text = cx_notices_ntfy(notices, &all_clear);
+    assert_non_null(strstr(text, "Resolved: news"));
+    assert_true(cx_list_has(&all_clear, "Priority: default"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_phone_gets_a_line_for_each_unit_and_a_quiet_all_clear_for_a_site),
         cmocka_unit_test(a_title_begins_with_what_is_broken),
         cmocka_unit_test(slack_sees_no_markup_of_a_message),
         cmocka_unit_test(ntfy_gets_a_short_title_and_the_urgent_alert_first),
