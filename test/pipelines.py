@@ -26,7 +26,7 @@ TYPED = {
     "cx-runs exec", "cx-runs list", "cx-runs start", "cx-runs job", "cx-runs fetch",
     "cx-runs jobs", "cx-runs pause", "cx-runs resume", "cx-runs stop", "cx-runs wait --service",
     "cx-runs journal begin", "cx-runs journal find", "cx-runs journal adopt",
-    "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also",
+    "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also", "cx-health visitors",
     "cx-restore run --database", "cx-restore run --as", "cx-restore run --stream",
 }
 # Of each kind: its list, its id, the object that is tried, and the options that say where that is.
