@@ -2,6 +2,7 @@
 #include "alert_scene.h"
 #include "health/checks/visitors_check.h"
 #include "health/services/grace.h"
+#include "health/services/outcome.h"
 #include "health/services/sites.h"
 #include "health/visitors/window.h"
 
@@ -234,6 +235,45 @@ static void a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_las
         set_status(checks[1 - first], "critical");
         expect_within(&world, 170, "");
         expect_within(&world, 30, pages[1 - first]);
+    }
+}
+
+static void a_state_without_outages_gets_them_and_pages_nobody(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+    CX_AUTO(cx_json_free) json_t *saved = NULL;
+    cx_err err;
+
+    (void)state;
+    world_open(&world);
+    set_status(world.old, "critical");
+    expect_within(&world, 100, "old.org is failing on node-1;");
+    saved = cx_alerts_to_json(world.scene.alerts);
+    assert_int_equal(
+        json_object_del(json_array_get(json_object_get(saved, "alerts"), 0), "outages"), 0);
+
+    CX_AUTO(cx_alerts_close) cx_alerts *before = world.scene.alerts;
+
+    world.scene.alerts = cx_alerts_open(before->cluster, before->self);
+    assert_true(cx_alerts_from_json(world.scene.alerts, saved, &err));
+    json_array_clear(world.scene.changes);
+    expect_within(&world, 600, "");
+    expect_outages(&world, "110 old.org: ;");
+}
+
+static void only_a_unit_that_has_ended_well_counts_as_stopped(void **state)
+{
+    static const char *const units[] = {
+        "ActiveState=inactive\nResult=success", "ActiveState=failed\nResult=signal",
+        "ActiveState=activating\nSubState=auto-restart\nResult=exit-code"};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(units); i++) {
+        CX_AUTO(cx_free) char *shown = cx_format("Id=a.service\nLoadState=loaded\n%s\n", units[i]);
+        CX_AUTO(cx_json_free) json_t *outcome = service_unit_outcome(shown, NULL, 900000, 60000);
+
+        assert_true(cx_json_has_text(outcome, "status", "critical"));
+        assert_int_equal(json_object_get(outcome, "stopped") != NULL, i == 0);
     }
 }
 
@@ -483,6 +523,8 @@ int main(void)
         cmocka_unit_test(sites_that_recover_together_share_an_all_clear),
         cmocka_unit_test(a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time),
         cmocka_unit_test(a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts),
+        cmocka_unit_test(a_state_without_outages_gets_them_and_pages_nobody),
+        cmocka_unit_test(only_a_unit_that_has_ended_well_counts_as_stopped),
         cmocka_unit_test(a_site_that_is_dropped_has_not_recovered),
         cmocka_unit_test(a_page_names_a_unit_that_has_failed_lately),
         cmocka_unit_test(what_may_be_starting_gets_neither_page_nor_all_clear),
