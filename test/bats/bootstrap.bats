@@ -300,6 +300,12 @@ assert_owner_is_found() {
     assert_equal "$(tail -n 4 "$CX_CONFIG" | xargs)" "tags: [c=3] # mine log_level: warn max_agents: 5"
     run -0 --separate-stderr automated "$address" --reconfigure --hosts 0 --tag c=3 --max-agents 5
     assert_equal "$(jq .changed <<<"${lines[-1]}")" false
+
+    # A node in maintenance takes no message. It is changed all the same, and stays in maintenance.
+    cx-drain enter --mode maintenance --force
+    run -0 --separate-stderr automated "$address" --reconfigure --hosts 0 --tag role=web
+    assert_output --partial "out of service (maintenance)"
+    assert_equal "$(cx-drain status | jq -r .state)" maintenance
     kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
 }
 

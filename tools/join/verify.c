@@ -111,11 +111,30 @@ static void check_certificates(struct verify *verify)
     join_checks_add(verify->document, "certificates", true, detail);
 }
 
+/* Says that the node is drained or in maintenance; NULL if it is active, or does not answer. Such a
+ * node is not ready and takes no message, on purpose. Caller owns. */
+static char *describe_drain(const struct verify *verify)
+{
+    CX_AUTO(cx_json_free) json_t *drain = NULL;
+    cx_err ignored = {0};
+
+    if (!cx_api_call(verify->api, &verify->self, "GET", "/api/v1/node/drain", NULL, CALL_MS, &drain,
+                     &ignored) ||
+        cx_json_has_text(drain, "state", "active"))
+        return NULL;
+    return cx_format("%s answers, but is out of service (%s), so it gets no test message",
+                     cx_json_text_or_empty(drain, "node_id"),
+                     cx_json_text_or_empty(drain, "state"));
+}
+
 static struct look look_at_api(const struct verify *verify)
 {
     CX_AUTO(cx_json_free) json_t *ready = NULL;
+    char *drain = describe_drain(verify);
     cx_err err = {0};
 
+    if (drain != NULL)
+        return (struct look){.passed = true, .detail = drain};
     if (!cx_api_call(verify->api, &verify->self, "GET", "/readyz", NULL, CALL_MS, &ready, &err))
         return failed_look(&err);
 
@@ -199,8 +218,13 @@ static void check_smoke_message(struct verify *verify)
 {
     char id[CX_ULID_SIZE];
     double latency_ms = 0;
+    CX_AUTO(cx_free) char *drain = describe_drain(verify);
     cx_err err = {0};
 
+    if (drain != NULL) {
+        join_checks_add(verify->document, "smoke_message", true, drain);
+        return;
+    }
     cx_ulid(cx_wall_ms(), id);
 
     CX_AUTO(cx_free) char *agent = cx_format("cx-smoke-%s", id);
