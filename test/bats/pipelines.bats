@@ -124,9 +124,9 @@ paste_line() {
 
     local-cluster exec node-3 -- cx-gossip tags set rack=b >/dev/null
     wait_until 20 prints '.count == 1' cx-gossip members --tag rack=b
-    paste_line 'caxton drain enter'
+    paste_line 'mode enter'
     prints '[.nodes[] | select(.state != "active") | .node_id] == ["node-3"]' cx-drain status --all
-    paste_line 'caxton drain exit'
+    paste_line 'mode exit'
     prints 'all(.nodes[]; .state == "active")' cx-drain status --all
 
     paste_line 'caxton backup verify'

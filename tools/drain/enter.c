@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "api/gather.h"
+#include "base/text.h"
 #include "base/time.h"
 #include "drain.h"
 #include "lease/client.h"
@@ -198,6 +199,41 @@ static bool start_guarded(cx_run *run, cx_api *api, const cx_api_node *node, con
     return drain_under_lease(run, api, node, &members, node_id, request, answer, err);
 }
 
+/* Names the host's services that have a `drain` command and are in service, since a drain of the
+ * node leaves them in their load balancer. */
+static void note_serving(const cx_run *run, cx_api *api, const cx_api_node *node, json_t *document)
+{
+    CX_AUTO(cx_json_free) json_t *status = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    json_t *names, *service;
+    cx_err ignored = {0};
+    size_t at;
+
+    if (!cx_api_call(api, node, "GET", "/api/v1/node", NULL, cx_timeout_within(run, LOOK_MS),
+                     &status, &ignored))
+        return;
+    names = json_array();
+    json_array_foreach (json_object_get(json_object_get(status, "services"), "services"), at,
+                        service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+
+        if (!json_is_true(json_object_get(json_object_get(service, "outline"), "has_drain")) ||
+            !cx_json_has_text(service, "state", "active") ||
+            !cx_check_id("service", name, &ignored))
+            continue;
+        cx_buffer_addf(&text, "%s%s", text.size > 0 ? ", " : "", name);
+        json_array_append_new(names, json_string(name));
+    }
+    json_object_set_new(document, "still_serving", names);
+    /* Procedures ask for --json, and may drain the services next. */
+    if (text.size > 0 && (run->table || !run->is_format_given))
+        cx_remark(run,
+                  "%s: these services still get traffic: %s. To drain them, too: sudo caxton "
+                  "maintenance mode enter %s --services",
+                  cx_api_node_name(node), (const char *)text.data,
+                  cx_json_text_or_empty(document, "node_id"));
+}
+
 static bool drain_one(cx_run *run, const struct enter_options *option, const json_t *request,
                       cx_api *api, const cx_api_node *node, json_t **document, cx_err *err)
 {
@@ -250,6 +286,7 @@ static bool enter_drain(cx_run *run, const void *parsed, cx_err *err)
             cx_json_free(&document);
             return drain_wrap(err, "drain", &scope.nodes.items[i]);
         }
+        note_serving(run, scope.api, &scope.nodes.items[i], document);
         json_array_append_new(documents, document);
     }
     return drain_emit(run, documents, err);
@@ -268,7 +305,8 @@ const cx_command drain_enter = {
         "for a receiver that is drained or away: `kept`. Refused (75) when another node is out of "
         "service or a majority would be lost. If two drains begin at the same moment, one is "
         "refused: each needs the cluster's lease `drain` for a moment, to check and change the "
-        "state. Maintenance silences the alerts about the host; a plain drain silences nothing.",
+        "state. Maintenance silences the alerts about the host; a plain drain silences nothing. "
+        "It drains no service: `still_serving` names those that have `drain` and get traffic.",
     .options = options,
     .options_size = sizeof(struct enter_options),
     .changes = true,

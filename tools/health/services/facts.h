@@ -8,7 +8,7 @@
 int64_t service_expects_since(service_expected *expected, const json_t *service, const char *check);
 
 /* Adds to the service's entry in the results (share/schemas/cx-health-run-checks.json):
- * - "outline": the names of its units, checks and streams, and its paths;
+ * - "outline": the names of its units, checks and streams, its paths, and whether it has `drain`;
  * - "beats": the reports that are expected;
  * - "jobs": the runs that are expected, as planned times: only this host knows its time zone;
  * - "backup": how its backups went, and how old one may be. Only if the service has something to back up, and the host
