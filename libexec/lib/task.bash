@@ -52,6 +52,11 @@ need_a_node() {
         fail_step "no node answers: $(jq -r '.nodes[0].error.message // "the cluster has none"' "$scratch/nodes")"
 }
 
+# count_cluster: prints the number of nodes of which the cluster needs a majority. It grows with each member that joins.
+count_cluster() {
+    tool cx-gossip status --json | jq -e .expected
+}
+
 # note FILE FIELD…: saves fields for the document in $scratch/FILE, one line for each call. At the end one jq reads all
 # lines, since starting a jq each time is slow.
 note() {

@@ -305,7 +305,7 @@ stand_in() {
     stand_in cx-agents '{agents: [range(3000) | {id: "an-agent-of-a-rather-long-name-\(. + 100000)", node_id: "node-1", state: "running", placement: "pinned",
         priority: "normal", capabilities: [], queued: 1, in_flight: 1, oldest_in_flight_seconds: 20, latency_ms: {p99: 1},
         processed: 1, failed: 0}]}'
-    stand_in cx-gossip '{members: [{node_id: "node-1", status: "alive", addr: "127.0.0.1:1", tags: {role: "node"}}]}'
+    stand_in cx-gossip '{expected: 1, members: [{node_id: "node-1", status: "alive", addr: "127.0.0.1:1", tags: {role: "node"}}]}'
     stand_in cx-node '{nodes: [{node_id: "node-1", latency_ms: {p99: 1}, messages: {queued: 3000}, agents: {total: 3000, max: 10000}}]}'
     export CX_BUILD=$BATS_TEST_TMPDIR/bin
     run --separate-stderr "$CX_ROOT/libexec/tasks/architecture_review"

@@ -158,6 +158,20 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     assert_log drain:{web,db}@2 resume:{db,web}@2
 }
 
+@test "the quarterly reviews count the members, and name the service that has only one host" {
+    # `caxton bootstrap` leaves this key at 1.
+    sed -i 's/^bootstrap_expect:.*/bootstrap_expect: 1/' "$CX_CLUSTER_DIR"/node-*/etc/config.yaml
+    local-cluster restart node-1
+    describe mail 3
+    names_mail() { "$CX_ROOT/libexec/tasks/architecture_review" | jq -e '[.findings[].subject | select(startswith("service "))] == ["service mail"]'; }
+    wait_until 60 names_mail
+    run -0 --separate-stderr "$CX_ROOT/libexec/tasks/architecture_review"
+    assert_json '.facts.topology | [.alive, .expected, .may_fail]' '[3,3,1]'
+    assert_json '[.facts.single_points[] | select(.what == "service mail").where]' '["node-3"]'
+    run --separate-stderr "$CX_ROOT/libexec/tasks/upgrade_planning"
+    assert_json '.facts.preconditions[] | select(.name == "every node is there").detail' "3 of 3"
+}
+
 @test "a reboot is told from a command that only names one" {
     local line
     # shellcheck source=../../libexec/lib/boot.bash
