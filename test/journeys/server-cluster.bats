@@ -22,12 +22,21 @@ is_shop_healthy() {
     on node-1 cx-health services shop --json | jq -e '.checks | length > 0 and all(.status == "ok")'
 }
 
-# recover_on MACHINE NODE: sets output to the result.
+# read_way_back: saves what the runbook says about node-3, once it knows that the host is gone.
+read_way_back() {
+    as_user node-1 'sudo caxton runbook node-failure node-3 --yes' >&2 || true
+    as_user node-1 'sudo caxton runbook node-failure node-3 --phase post_incident' | jq -r '.follow_up[]' >"$BATS_FILE_TMPDIR/advice"
+    grep 'caxton recover' "$BATS_FILE_TMPDIR/advice"
+}
+
+# recover_on MACHINE NODE: types the runbook's command, and sets output to the result.
 recover_on() {
+    local command
+    command=$(grep -om 1 'sudo caxton recover [^`]*' "$BATS_FILE_TMPDIR/advice" | sed "s/FILE/recovery-kit.age/; s/node-3/$2/")
     new_bare_machine "$1" ops
     install_cx "$1"
     as_user "$1" 'umask 077; cat >recovery-kit.age; echo "correct horse" >passphrase' <"$BATS_FILE_TMPDIR/kit"
-    run -0 --separate-stderr as_user "$1" "${recover_command/node-1/$2} --yes"
+    run -0 --separate-stderr as_user "$1" "$command --passphrase-file passphrase --yes"
     output=${lines[-1]}
 }
 
@@ -51,7 +60,9 @@ checks: {rows: {exec: [bash, /opt/ask-rows]}}'
     wait_until 60 is_shop_healthy
     as_user node-1 'sudo caxton on-node --all -- caxton backup now' >&2
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
-    for name in node-{1,2,3}; do power_off "$name"; done
+    power_off node-3
+    wait_until 180 read_way_back
+    for name in node-{1,2}; do power_off "$name"; done
 
     recover_on node-4 node-1
     assert_json 'any(.notes[]; test("rows of shop"))' true

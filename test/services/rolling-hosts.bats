@@ -172,6 +172,20 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     assert_json '.facts.preconditions[] | select(.name == "every node is there").detail' "3 of 3"
 }
 
+@test "the runbook of a dead host names its services, and leads to caxton recover before remove-node" {
+    names_db() {
+        CX_REMOTE=false caxton runbook node-failure node-3 --yes --incident-dir "$state/incidents" </dev/null || true
+        grep -h 'node-3 had these services: db' "$state"/incidents/*.json
+    }
+    start_daemon watch cx-health watch
+    watcher_has_seen_db() { grep -rlE '"services": ?\["db"\]' "$CX_CLUSTER_DIR/node-1/data"; }
+    wait_until 60 watcher_has_seen_db
+    local-cluster kill node-3
+    wait_until 120 names_db
+    run -0 jq -c '[.follow_up[] | scan("`(sudo caxton re[^`]*)`")[0]]' "$(grep -l 'had these services' "$state"/incidents/*.json)"
+    assert_output '["sudo caxton recover --kit FILE --node-id node-3 --same-name","sudo caxton remove-node node-3"]'
+}
+
 @test "a reboot is told from a command that only names one" {
     local line
     # shellcheck source=../../libexec/lib/boot.bash
