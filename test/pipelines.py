@@ -23,11 +23,10 @@ TYPED = {
     "cx-gossip agent --node-id", "cx-health beat", "cx-health test-action", "cx-health watch --allow-host",
     "cx-join csr --node-id", "cx-join enroll --node-id", "cx-join init --node-id", "cx-join install --node-id",
     "cx-join join --node-id", "cx-queue send", "cx-queue send --id", "cx-queue send --sender",
-    "cx-runs exec", "cx-runs list", "cx-runs start", "cx-runs job", "cx-runs fetch",
-    "cx-runs jobs", "cx-runs pause", "cx-runs resume", "cx-runs stop", "cx-runs wait --service",
+    "cx-runs exec", "cx-runs job", "cx-runs fetch",
     "cx-runs journal begin", "cx-runs journal find", "cx-runs journal adopt",
     "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also", "cx-health visitors",
-    "cx-restore run --database", "cx-restore run --as", "cx-restore run --stream",
+    "cx-restore run --database", "cx-restore run --as", "cx-restore run --stream", "cx-restore run --take-back",
 }
 # Of each kind: its list, its id, the object that is tried, and the options that say where that is.
 KINDS = {
@@ -43,6 +42,8 @@ KINDS = {
     "token": ("tokens", "id", {}, {}),
     "lock": ("leases", "name", {"name": "job"}, {}),
     "service": ("services", "name", {"name": "shop"}, {}),
+    "job": ("jobs", "name", {"name": "shop.report"}, {}),
+    "job or service": ("jobs", "name", {"name": "shop.report"}, {}),
     "version": ("versions", "version", {}, {}),
     "run": ("runs", "id", {"name": "nightly"}, {}),
     "key": (None, "key_id", {}, {}),
@@ -73,7 +74,7 @@ NEEDS = {
     "cx-queue messages retry --node": "m-1", "cx-queue messages retry --agent": "--failed",
     "cx-queue messages cancel --node": "m-1", "cx-queue messages cancel --agent": "--failed",
     "cx-restore plan": "--target restored", "cx-restore run": "--target restored", "cx-restore verify": "--target restored",
-    "cx-restore drill": "--no-start", "cx-runs queue run": "other -- true",
+    "cx-restore drill": "--no-start", "cx-runs queue run": "other -- true", "cx-runs wait --service": "node-1",
 }
 
 

@@ -22,12 +22,14 @@ const cx_id_kind cx_id_kinds[] = {
     {"operator", "cx-ca list", "certificates", "operator", "operator", "", "^[^[:cntrl:]]+$", false},
     {"token", "cx-ca token list", "tokens", "id", "url", "", ULID, true},
     {"lock", "cx-lock list", "leases", "name", "fence", "", NULL, false},
-    {"service", "cx-config services", "services", "service name", "service units origin", "", NULL, false},
+    {"job", "cx-runs jobs", "jobs", "name", "schedule", "", NULL, false},
+    {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
+    {"service", "cx-config services", "services checks jobs", "service name", "service units origin", "", NULL, false},
     {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
     {"release", "caxton release list", "versions", "version", "built_at folder", "", "^[0-9]+[.][0-9]+[.][0-9A-Za-z.+~-]+$", true},
     {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
     {"run", "caxton runs", "runs", "id run_id", "ended_at run_id", "", "^[0-9]{8}T[A-Za-z0-9._-]+$", true},
-    {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
+    {"job or service", "cx-runs jobs", "jobs services checks", "service name", "schedule service units origin", "", NULL, false},
     {0},
 };
 /* clang-format on */
@@ -122,6 +124,11 @@ static bool find_place(const cx_ids_query *query, const json_t *item, const json
     return true;
 }
 
+static bool takes_services(const cx_id_kind *kind)
+{
+    return strstr(kind->name, "service") != NULL;
+}
+
 /* What the item does not say, the document around it may: a new backup has one id for all destinations. */
 static bool add_item(struct reader *reader, json_t *item, const json_t *document, cx_err *err)
 {
@@ -130,6 +137,11 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
 
     if (++reader->count > CX_IDS_MAX)
         return cx_fail(err, CX_TOO_LARGE, "more than %d %ss", CX_IDS_MAX, kind->name);
+    if (takes_services(kind) && cx_json_has_text(item, "scope", "service") &&
+        json_object_get(item, "service") == NULL)
+        return true; /* a check of `caxton services` about a host, such as one that is silent */
+    if (cx_starts_with(kind->name, "job") && json_object_get(item, "schedule") != NULL)
+        id = json_object_get(item, "name"); /* and not its service */
     if (cx_json_has_text(item, "kind", kind->name) &&
         json_object_get(item, "serial") != NULL) /* whose certificate it is */
         id = json_object_get(item, "name");
@@ -169,11 +181,13 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
 
 static bool add_document(struct reader *reader, json_t *document, cx_err *err)
 {
-    const json_t *list = find_field(document, reader->query->kind->lists, true);
+    const cx_id_kind *kind = reader->query->kind;
+    const json_t *list = find_field(document, kind->lists, true);
     json_t *item;
     size_t at;
 
-    if (list == NULL)
+    /* A single service has a list of checks, too. */
+    if (list == NULL || (takes_services(kind) && find_field(document, kind->marks, false) != NULL))
         return add_item(reader, document, NULL, err);
     json_array_foreach (list, at, item)
         if (!add_item(reader, item, document, err))

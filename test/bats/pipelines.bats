@@ -39,7 +39,8 @@ make_things() {
     cx-ca token create --node-id node-9 --url https://127.0.0.1:8443 >token.json
     cx-lock acquire job --owner me --ttl 1h >lock.json
     cx-lock run --once 1m nightly -- true
-    echo "backup: {paths: [$PWD/shop]}" >"$etc/services/shop.yaml"
+    echo "{backup: {paths: [$PWD/shop]}, checks: {up: {exec: [/bin/true]}}, jobs: {report: {schedule: '0 0 1 1 *', run: [/bin/true]}}}" \
+        >"$etc/services/shop.yaml"
     mkdir -p settings/policies
     echo 'alerts: {disabled: [high_cpu_usage]}' >settings/policies/alerts.yaml
     cx-config apply settings >version.json
@@ -47,6 +48,7 @@ make_things() {
     cp "$etc/backup/identity.txt" .
     cx-ca crl --output crl.pem >/dev/null
     wait_until 30 alert_fires
+    wait_until 30 prints '.jobs != []' cx-runs jobs
 }
 
 # paste_line WORDS: runs the one line of the page that has these words, with the test's directories.
@@ -60,6 +62,25 @@ paste_line() {
 
 @test "whatever looks like an id in --describe has a kind, so it takes -" {
     /usr/bin/python3 "$CX_ROOT/test/pipelines.py" kinds
+}
+
+@test "caxton jobs and caxton services feed the commands that take a job or a service" {
+    make_things
+    start_daemon checks cx-health run-checks
+    lists_shop() { prints 'any(.checks[]; .name == "shop.up")' cat < <(caxton services); }
+    wait_until 30 lists_shop
+    caxton jobs | caxton jobs pause -
+    caxton jobs - < <(caxton services) | prints '[.jobs[] | [.name, .paused]] == [["shop.report", true]]' cat
+    caxton jobs | jq '.jobs[] | select(.paused)' | caxton jobs resume -
+    caxton jobs | caxton jobs start -
+    caxton jobs | caxton runs - | prints 'any(.runs[]; .name == "shop.report" and .status == "ok")' cat
+    run -0 --separate-stderr caxton service status - < <(caxton services)
+    assert_json .service shop
+    caxton jobs | caxton on-node --service - -- touch "$PWD/reached"
+    [[ -e reached ]]
+    # Neither the checks of the hosts nor a service is taken for something else.
+    run -65 caxton service restart - < <(caxton status)
+    run -65 caxton jobs pause - < <(caxton services)
 }
 
 @test "each command takes what lists or creates its ids; garbage is refused with its line, and an empty list is no work" {

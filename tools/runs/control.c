@@ -218,9 +218,10 @@ static bool stop_job(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command runs_pause = {
     .name = "pause",
-    .arguments = "SERVICE.JOB",
+    .arguments = "SERVICE.JOB|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "job"},
     .summary = "keep all hosts from starting a job, until it is resumed",
     .description = "A run that is under way goes on, and a start by hand still works. The job's "
                    "check warns while it is paused.",
@@ -232,9 +233,10 @@ const cx_command runs_pause = {
 
 const cx_command runs_resume = {
     .name = "resume",
-    .arguments = "SERVICE.JOB",
+    .arguments = "SERVICE.JOB|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "job"},
     .summary = "let a paused job run again, from its next planned time",
     .changes = true,
     .run = resume_job,
@@ -242,9 +244,10 @@ const cx_command runs_resume = {
 
 const cx_command runs_stop = {
     .name = "stop",
-    .arguments = "SERVICE.JOB",
+    .arguments = "SERVICE.JOB|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "job"},
     .summary = "end the run of a job, on whichever host it is",
     .description = "It also takes the id of the run. All its processes get SIGTERM, and 10 s later "
                    "SIGKILL. The command waits for their end. The run is not retried, and the next "

@@ -91,8 +91,9 @@ static bool list_jobs(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command runs_jobs = {
     .name = "jobs",
-    .arguments = "[NAME]",
+    .arguments = "[NAME|-]",
     .arguments_max = 1,
+    .ids = {.kind = "job or service"},
     .summary = "list the jobs of all hosts, with their next times",
     .description =
         "NAME is that of a job or a service. A job that is paused or disabled has no next time.",

@@ -91,8 +91,9 @@ static bool show_run(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command runs_list = {
     .name = "list",
-    .arguments = "[NAME]",
+    .arguments = "[NAME|-]",
     .arguments_max = 1,
+    .ids = {.kind = "job or service"},
     .summary = "list the runs of all hosts, the newest first",
     .description =
         "NAME is that of a job, a service or a lock, or a kind. The status is running, ok, failed, "

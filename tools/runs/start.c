@@ -71,9 +71,10 @@ static bool start_job(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command runs_start = {
     .name = "start",
-    .arguments = "SERVICE.JOB",
+    .arguments = "SERVICE.JOB|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "job"},
     .summary = "run a job of this host now",
     .description =
         "For trying a job, and for making up for a run that has failed. It runs as planned runs "

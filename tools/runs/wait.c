@@ -18,7 +18,7 @@ struct wait_options {
 };
 
 static const cx_option options[] = {
-    {"service", CX_TEXT(struct wait_options, service), "NAME", NULL,
+    {"service", CX_TEXT(struct wait_options, service), "SERVICE", NULL,
      "only this service changes, so the node stays in the majority"},
     {"own-jobs", CX_FLAG(struct wait_options, own_jobs), NULL, NULL,
      "with --service: wait only for that service's jobs; `other_work` says whether more runs "

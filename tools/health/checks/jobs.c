@@ -385,6 +385,8 @@ static json_t *check_job(const char *name, json_t *hosts, const json_t *runs, in
         cx_json_text((const char *)text.data), "advisory", true, "repeat_on",
         needs_run ? first_host : NULL);
 
+    json_object_set_new(check, "service",
+                        cx_json_text_n(name, (size_t)(strrchr(name, '.') - name)));
     if (cx_request_pauses(history.pause))
         json_object_set_new(check, "paused", json_true());
     if (!has_failed)

@@ -17,7 +17,8 @@ static void add_check(const char *node_id, const char *service, const char *name
     char *full = name != NULL ? cx_format("%s.%s", service, name) : cx_strdup(service);
 
     json_array_append_new(
-        checks, json_pack("{s:s, s:o, s:o, s:n, s:s, s:s, s:s, s:o}", "scope", "service", "node_id",
+        checks, json_pack("{s:s, s:o*, s:o, s:o, s:n, s:s, s:s, s:s, s:o}", "scope", "service",
+                          "service", name != NULL ? cx_json_text(service) : NULL, "node_id",
                           node_id != NULL ? cx_json_text(node_id) : json_null(), "name",
                           cx_json_text(full), "value", "unit", "", "threshold", "", "status",
                           cx_health_word(health), "message", cx_json_text(message)));
@@ -261,8 +262,11 @@ static void check_beat(const char *name, const json_t *beat, struct newest_beat 
         message = cx_format("%s at %s%s%s", what, cx_time_text(newest.at_ms, at),
                             is_late ? ", expected every " : "",
                             is_late ? cx_duration_text(every_ms, every) : "");
-    add_check(NULL, name, NULL, is_late || newest.failed ? CX_HEALTH_CRITICAL : in_time, message,
-              checks);
+    const char *dot = strrchr(name, '.');
+    CX_AUTO(cx_free) char *service = cx_strndup(name, (size_t)(dot - name));
+
+    add_check(NULL, service, dot + 1, is_late || newest.failed ? CX_HEALTH_CRITICAL : in_time,
+              message, checks);
 }
 
 /* ---- public */
