@@ -59,6 +59,11 @@ none_lost() {
     loads_are_whole "$CLUSTER" '.lost == 0 and .twice == 0 and .accepted > 20'
 }
 
+# follow_advice INCIDENT: runs each command that this record advises, unless an earlier test of the file has.
+follow_advice() {
+    "$CX_ROOT/test/advice.py" "$BATS_FILE_TMPDIR/advice" "$1"
+}
+
 # runbook OUTCOME STATUS NAME ARGUMENT…: runs it and checks its records, its exit status, its outcome and, when it
 # wrote one, its incident record: $incident is that document.
 runbook() {
@@ -77,6 +82,7 @@ runbook() {
         validate_schema incident "$incident"
         grep -q '^# ' "$page"
         grep -q '## What was changed' "$page"
+        follow_advice "${page%.md}.json"
     }
     output=$incident
 }

@@ -58,6 +58,19 @@ teardown() {
     [[ ! -e $BATS_TEST_TMPDIR/incidents ]]
 }
 
+@test "each command that a runbook can advise works on a real cluster, and a stale one is found" {
+    local scripts
+    mapfile -t scripts < <(find "$CX_ROOT/runbooks" -type f ! -name '*.md')
+    run "$CX_ROOT/test/advice.py" "$BATS_FILE_TMPDIR/advice" "${scripts[@]}" "$CX_ROOT"/libexec/lib/runbook*.bash
+    assert_success
+    ((${output%% *} > 25))
+
+    # shellcheck disable=SC2016 # a line of a runbook
+    echo 'advise "restore its backup on a new host: sudo caxton restore --node-id $target"' >"$BATS_TEST_TMPDIR/stale"
+    run -1 "$CX_ROOT/test/advice.py" "$BATS_TEST_TMPDIR/advice" "$BATS_TEST_TMPDIR/stale"
+    assert_output --partial "restore --node-id node-2"
+}
+
 @test "with the node stopped, only a runbook that needs no node says that nothing is wrong, and the tasks name the node" {
     local words
     local-cluster stop node-1 node >/dev/null
