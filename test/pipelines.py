@@ -57,7 +57,7 @@ NEEDS = {
     "cx-backup find @": "@ {shop}/file", "cx-backup find": "{shop}/file",
     "cx-backup copy": "--to copy", "cx-backup dump @": "@ {shop}/file", "cx-backup dump": "--latest {shop}/file",
     "cx-backup show --node-id": "1", "cx-backup diff --node-id": "1 2", "cx-backup diff @": "@ {backup}",
-    "cx-backup show --service": "1",
+    "cx-backup show --service": "1", "cx-backup kit signers": "--kit-dir none",
     "cx-backup prune": "--keep-last 9", "cx-backup survey": "--kit-dir none --output survey",
     "cx-bundle collect": "--output bundle.tar.gz", "cx-ca verify": "--cert ann/operator.crt",
     "cx-ca token create": "--url https://127.0.0.1:8443", "cx-ca token create --service": "--san shop.test --url https://127.0.0.1:8443",
