@@ -19,6 +19,7 @@ def unit_patterns: {postgresql: "^postgresql[.@]", mariadb: "^(mariadb|mysqld?)[
 def dump_patterns: {postgresql: "pg_dump|pg_basebackup|save-postgresql", mariadb: "mysqldump|mariadb-dump|maria(db-)?backup|save-mariadb"};
 def has_unit($kind): any(.unit[]?; test(unit_patterns[$kind]));
 def is_for($kind): has_unit($kind) or (.service == $kind and (.unit // []) == []);
+def watches_postfix: any(services; .service == "postfix" or any(.checks[]?.exec[0]?; strings | endswith("/check-postfix")));
 def has_word($word): any(splits("[^A-Za-z0-9_.-]+"); . == $word);
 
 # The commands that may dump a server of this kind. A team's own script counts where it is described with the server's unit.
@@ -152,6 +153,7 @@ def list_unsafe($found; $containers; $undumped):
     undescribed: [
         ($found | map(.kind) | unique[] | select(unit_patterns[.] and place_in(.).part_of)
             | select(dump_patterns[.] == null or [dumps(.)] == [] or IN($databases[].part_of)) | {kind: ., name: .}),
+        ($found[] | select(.kind == "postfix" and (watches_postfix | not)) | {kind, name}),
         ($projects[] | select(description_of_project == null)),
         $undumped[]],
     data: [
