@@ -182,6 +182,14 @@ CHECK(WEBSITES_WATCHED, "websites_watched", "node", .unit = "sites", .flags = CX
                  "the host's first look change no exit status.",
       .alerts = {{"website_not_watched", "warning", "", "5m", "a host serves a new website that no check watches"}})
 
+CHECK(SITE_PORTS, "site_ports", "node", .unit = "ports", .flags = CX_IS_ADVISORY | CX_IS_UPKEEP,
+      .meaning = "Warns when the host's firewall shuts a watched site's port that strangers could reach before.",
+      .alerts = {{"site_port_shut", "warning", "", "0s", "a host's firewall has newly shut the port of a watched site"}})
+
+CHECK(MAIL_CERTIFICATES, "mail_certificates", "node", .unit = "ports", .flags = CX_IS_ADVISORY | CX_IS_UPKEEP,
+      .meaning = "Warns when a certificate at the host's ports of SMTP, IMAP or POP3 ends soon. It looks daily, and skips self-signed ones.",
+      .alerts = {{"mail_certificate_ending", "warning", "", "0s", "the certificate of a mail server ends soon, or has ended"}})
+
 CHECK(CA_REACHABLE, "ca_reachable", "node",
       .meaning = "Warns when a host that has opted in has not reached the CA for 90 seconds.",
       .alerts = {{"ca_unreachable", "warning", "", "10m",

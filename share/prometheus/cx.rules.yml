@@ -199,6 +199,18 @@ groups:
         annotations:
           summary: "website_not_watched on {{ $labels.node_id }}"
           description: "a host serves a new website that no check watches"
+      - alert: site_port_shut
+        expr: "max by (job, node_id) ((cx_check_status{name=\"site_ports\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "site_port_shut on {{ $labels.node_id }}"
+          description: "a host's firewall has newly shut the port of a watched site"
+      - alert: mail_certificate_ending
+        expr: "max by (job, node_id) ((cx_check_status{name=\"mail_certificates\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "mail_certificate_ending on {{ $labels.node_id }}"
+          description: "the certificate of a mail server ends soon, or has ended"
       - alert: ca_unreachable
         expr: "max by (job, node_id) ((cx_check_status{name=\"ca_reachable\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 10m

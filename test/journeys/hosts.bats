@@ -53,6 +53,56 @@ assert_three_events_were_told_once() {
     on node-1 test -s /srv/data/uploads/video
 }
 
+# warning_of CHECK: prints the message of the check if it warns.
+warning_of() {
+    { on node-1 caxton status --json || true; } |
+        jq -er --arg name "$1" '.checks[] | select(.name == $name and .status == "warning").message'
+}
+
+has_no_warning() { ! warning_of "$1"; }
+
+@test "hosts: a newly shut port of a site and an ended certificate of mail warn until they are dealt with" {
+    local look='/usr/share/cx/scripts/lib/look-at-ports'
+    start_postfix node-1
+    on node-1 bash -ec 'cd /etc/postfix
+        issue() { faketime -f "$2" openssl req -x509 -newkey ed25519 -nodes -keyout "$1.key" -out "$1.crt" -subj "/CN=$1" -days 90 "${@:3}" 2>/dev/null; }
+        issue ca +0; issue old -100d -CA ca.crt -CAkey ca.key; issue new +0 -CA ca.crt -CAkey ca.key
+        postconf -e smtpd_tls_security_level=may smtpd_tls_chain_files=/etc/postfix/old.key,/etc/postfix/old.crt; postfix reload
+        systemctl start nginx; systemd-run --quiet --unit inner socat TCP-LISTEN:8099,fork,reuseaddr TCP:127.0.0.1:80
+        nft "add table inet own; add chain inet own in { type filter hook input priority 0; }; add rule inet own in iifname != lo tcp dport 8099 drop"' >&2
+    as_user node-1 'sudo caxton edit services/shop --from -' >&2 <<<$'hosts: [node-1]\nchecks:\n  front: {http: "http://10.0.0.1/"}\n  hidden: {http: "http://10.0.0.1:8099/"}'
+    on node-1 "$look"
+    on node-1 nft add rule inet own in iifname != lo tcp dport 80 drop
+    on node-1 touch -d '10 minutes ago' /var/lib/caxton-services/ports.json
+
+    wait_until 150 was_told '^warn node-1 .*keeps visitors from port 80 by IPv4'
+    wait_until 90 was_told '^warn node-1 .*postfix at port 25 has ended'
+    run -0 warning_of site_ports
+    refute_output --partial 8099
+    as_user node-1 "$(cut -d '`' -f 2 <<<"$output")" >&2
+    on node-1 bash -ec 'postconf -e smtpd_tls_chain_files=/etc/postfix/new.key,/etc/postfix/new.crt; systemctl restart postfix; "$0"' "$look"
+    wait_until 30 has_no_warning site_ports
+    wait_until 30 has_no_warning mail_certificates
+    run -0 on node-1 journalctl --identifier postfix/smtpd
+    assert_output --partial 'starttls=1 quit=1'
+    refute_output --regexp 'lost connection|SSL_accept error|improper'
+}
+
+@test "hosts: Postfix is found, and mail that is stuck warns with its reason" {
+    start_postfix node-1
+    as_user node-1 'sudo caxton service discover --add --yes postfix' >&2
+    run -0 on node-1 cx-health run-checks postfix --once
+    run -0 on node-1 cx-backup unsaved --json
+    assert_json '.undescribed | map(select(.kind == "postfix"))' '[]'
+
+    on node-1 bash -ec 'postconf -e default_transport=smtp "relayhost=[127.0.0.1]:1"; postfix reload; echo Hello | sendmail you@elsewhere.test' >&2
+    wait_until 30 on node-1 bash -c 'postqueue -j | grep -q delay_reason'
+    run -0 on node-1 cx-health run-checks postfix --once
+    as_user node-1 'sudo caxton edit services/postfix --merge -' >&2 <<<'checks: {queue: {exec: [/usr/share/cx/services/check-postfix, "0"]}}'
+    run --separate-stderr on node-1 cx-health run-checks postfix --once
+    assert_json '.services[0].checks[0] | [.status, (.message | test("1 mail is stuck.*Connection refused"))]' '["warning",true]'
+}
+
 sites_are_ok() {
     on node-1 cx-health services --all --json | jq -e '[.checks[] | select(.name | endswith(".page")).status] == [range(10) | "ok"]'
 }

@@ -2,16 +2,21 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/io.h"
 #include "base/local.h"
 #include "base/proc.h"
+#include "base/time.h"
 #include "config/settings.h"
 #include "config/settings/trust.h"
+#include "config/share.h"
 #include "policy/policy.h"
+#include "service/notes.h"
 #include "steps.h"
 #include "sync.h"
 #include "take.h"
@@ -20,6 +25,8 @@ enum {
     REQUEST_MAX = 8 * 1024 * 1024 + 4096, /* the node's largest body, and what the node adds */
     TAKE_SECONDS = 5 * 60,
     RECORDS_SECONDS = 45,
+    PORTS_SECONDS = 150,
+    PORTS_INTERVAL_SECONDS = 10 * 60,
     TRANSFER_SECONDS = 10,      /* for the whole request, and for the whole answer */
     UNTIL_ALARM_MS = INT32_MAX, /* the alarm is the limit, because it also bounds the parser */
 };
@@ -72,22 +79,46 @@ static bool is_being_set_up(const cx_config *config)
            !cx_json_has_text(json_object_get(state, "failed"), "id", id);
 }
 
-/* Runs a command of cx-backup, which ends with this process. */
-static void run_if_due(const char *command, const char *config_path)
+/* Runs a program, which ends with this process. */
+static void run_child(const char *const *argv, unsigned seconds_max)
 {
-    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-backup");
     pid_t parent = getpid(), child;
 
-    alarm(RECORDS_SECONDS);
+    alarm(seconds_max);
     child = fork();
     if (child == 0) {
         if (cx_proc_end_with_parent(parent, SIGKILL))
-            execlp(program, program, command, "--if-due", "--quiet", "--config", config_path,
-                   (char *)NULL);
+            execvp(argv[0], (char *const *)argv);
         _exit(EX_OSERR);
     }
     if (child > 0)
         waitpid(child, NULL, 0);
+}
+
+static void run_if_due(const char *command, const char *config_path)
+{
+    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-backup");
+
+    run_child((const char *const[]){program, command, "--if-due", "--quiet", "--config",
+                                    config_path, NULL},
+              RECORDS_SECONDS);
+}
+
+void follow_look_at_ports(const char *config_path)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    struct stat about;
+
+    if (!cx_config_load(config_path, false, &config, &(cx_err){0}) ||
+        !cx_path_is_within(config->path, "/etc/caxton") || !cx_settings_opted_in(config))
+        return;
+
+    CX_AUTO(cx_free) char *note = cx_note_path(config, "ports", ".json");
+    CX_AUTO(cx_free) char *program = cx_script_path("lib/look-at-ports");
+
+    if (stat(note, &about) != 0 ||
+        llabs(cx_wall_ms() / 1000 - about.st_mtime) >= PORTS_INTERVAL_SECONDS)
+        run_child((const char *const[]){program, NULL}, PORTS_SECONDS);
 }
 
 void follow_store_records(const char *config_path)

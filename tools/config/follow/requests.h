@@ -8,3 +8,5 @@ void follow_serve(const char *config_path, const cx_log *log, int fd, bool is_tr
 /* The last act of a process that has taken a version or a list: it runs `cx-backup records` and `unsaved`, so nobody waits for the storage.
  * They leave notes for the check `recoverable`, and the next sync tries again. Does nothing on a host without backups. */
 void follow_store_records(const char *config_path);
+/* Runs lib/look-at-ports if its note is ten minutes old. The nodes of a local cluster are guests: the ports are not theirs. */
+void follow_look_at_ports(const char *config_path);

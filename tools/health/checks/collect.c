@@ -9,6 +9,7 @@
 #include "host_checks.h"
 #include "issued_checks.h"
 #include "own_host.h"
+#include "own_ports.h"
 #include "recoverable.h"
 #include "timer_checks.h"
 #include "unwatched_sites.h"
@@ -167,6 +168,7 @@ void health_check_one(const health_session *session, const cx_health_node *node,
         cx_health_check_recoverable(session->policy, node, wall_ms, checks);
         cx_health_check_second_cluster(session->policy, node, checks);
         cx_health_check_unwatched_sites(session->policy, node, checks);
+        cx_health_check_own_ports(session->policy, node, checks);
     }
     /* The cluster goes on without a lost host: no procedure waits for it. */
     for (size_t i = first; node->is_lost && i < json_array_size(checks); i++)

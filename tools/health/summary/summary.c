@@ -165,6 +165,7 @@ static void add_with_commands(const char *message, cx_buffer *out)
 static bool add_long_commands(const summary_problem *problem, cx_buffer *out)
 {
     if (!cx_json_has_text(problem->check, "name", "failed_messages") &&
+        !cx_json_has_text(problem->check, "name", "site_ports") &&
         !cx_json_has_text(problem->check, "name", "websites_watched"))
         return false;
     add_with_commands(problem->messages.items[0], out);

@@ -209,18 +209,19 @@ json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_not
     json_t *records = read_note(cx_config_data(config, ".cx-backup/records.json"));
     CX_AUTO(cx_json_free)
     json_t *rest = read_note(cx_note_path(config, CX_SERVICE_REST, CX_REST_NOTES));
+    CX_AUTO(cx_json_free) json_t *ports = read_note(cx_note_path(config, "ports", ".json"));
     CX_AUTO(cx_free) char *identity = cx_config_beside(config, "backup/identity.txt");
     const json_t *kit = json_array_get(kits, json_array_size(kits) - 1);
     json_t *destinations = list_destinations(config, kit);
     json_t *findings = list_findings(config, destinations, json_object_get(backup_note, "copies"));
 
     return json_pack(
-        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*}", "destinations",
+        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*, s:O*}", "destinations",
         destinations, "findings", findings, "copies", json_object_get(backup_note, "copies"), "kit",
         describe_kit(config, kit, records), "unstored",
         kit != NULL ? find_unstored(config, records, findings) : NULL, "drill",
         describe_drill(config), "has_identity", access(identity, F_OK) == 0 || errno != ENOENT,
         "pending", json_object_get(recovering, "pending"), "storage_error",
         kit != NULL ? find_storage_error(records) : NULL, "unsaved", describe_unsaved(config),
-        "notes", json_object_get(rest, "notes"));
+        "notes", json_object_get(rest, "notes"), "ports", json_object_get(ports, "findings"));
 }
