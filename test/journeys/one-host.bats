@@ -167,9 +167,8 @@ patch_now() {
     run on node-1 caxton alerts --json
     assert_json '.alerts[] | select(.name == "unit_failed").severity' warning
     run as_user node-1 'sudo caxton runbook service-down websites --dry-run'
-    assert_output --regexp '/var/log/nginx/error.log: .*127.0.0.1:3000'
-    assert_output --partial 'the program behind it does not answer; worker.service also fails there, which may be unrelated'
-    assert_output --partial 'worker.service fails; its last line, which may be older: KeyError: SECRET_KEY'
+    assert_output --partial 'shop.example.org: shop.service is stopped'
+    refute_output --partial worker.service
 
     on node-1 bash -ec 'systemctl stop "client-*" worker; systemctl start shop; systemctl restart postgresql; chmod 750 /var/lib/redis; redis-cli bgsave'
 }

@@ -93,9 +93,13 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
         else
             cx_list_add_once(&hosts, host);
         cx_list_add_once(&names, name_failure(alert, failure));
-        if (message.size < MESSAGE_MAX)
+        if (message.size < MESSAGE_MAX) {
             cx_buffer_addf(&message, "%s%s: %.*s", at > 0 ? "; " : "", part, MESSAGE_MAX,
                            cx_json_text_or_empty(failure, "message"));
+            if (json_object_get(failure, "program") != NULL)
+                cx_buffer_addf(&message, " (served by %.*s)", MESSAGE_MAX,
+                               cx_json_text_or_empty(failure, "program"));
+        }
         if (at == 0 && suspects->count > 0) {
             add_names(&message, " (also failing on that host: ", suspects);
             cx_buffer_add_text(&message, ")");

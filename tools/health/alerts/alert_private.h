@@ -71,6 +71,8 @@ const cx_silence *cx_alert_mute_sites(cx_alert *alert, const cx_silence *silence
                                       int64_t wall_ms);
 /* Puts the site first that has failed last: a phone shows only the start of a title. New reference. */
 json_t *cx_alert_sort_sites(const cx_alert *alert, const json_t *failures);
+/* Returns the runbook's command for the first site of the title; NULL: there is no site. Caller owns. */
+char *cx_alert_site_command(const cx_alerts *alerts, const cx_alert *alert);
 /* Adds "site", "site_since", "silence_command" and "drop_command" for the first site of the title. */
 void cx_alert_add_site_fields(const cx_alerts *alerts, const cx_alert *alert, json_t *notice);
 /* Adds the units and services that have begun to fail on the host of a failing site. */

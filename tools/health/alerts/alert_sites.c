@@ -111,6 +111,17 @@ static const char *choose_subject(const cx_alerts *alerts, const json_t *failure
     return cx_json_text_or_empty(failure, "check");
 }
 
+char *cx_alert_site_command(const cx_alerts *alerts, const cx_alert *alert)
+{
+    CX_AUTO(cx_json_free) json_t *failures = cx_alert_sort_sites(alert, alert->failures);
+    const json_t *failure = cx_json_find(failures, "silence_id", "");
+    const char *subject = choose_subject(alerts, failure);
+
+    if (json_object_get(failure, "website") == NULL || !is_id(subject))
+        return NULL;
+    return cx_check_command(cx_checks[CX_CHECK_SERVICE_CRITICAL].command, subject);
+}
+
 void cx_alert_add_site_fields(const cx_alerts *alerts, const cx_alert *alert, json_t *notice)
 {
     CX_AUTO(cx_json_free) json_t *failures = cx_alert_sort_sites(alert, alert->failures);

@@ -242,6 +242,8 @@ static char *choose_command(const cx_alerts *alerts, const cx_alert *alert,
         (strcmp(rule->runbook, cx_checks[CX_CHECK_SERVICE_CRITICAL].command) == 0 ||
          strcmp(rule->runbook, cx_checks[CX_CHECK_SERVICE_WARNING].command) == 0))
         return cx_format("caxton runs show %s", run_id);
+    if (rule != NULL && strcmp(rule->runbook, cx_checks[CX_CHECK_SERVICE_CRITICAL].command) == 0)
+        return cx_alert_site_command(alerts, alert) ?: cx_alert_runbook(rule, alert->subject);
     if (rule != NULL && rule->about == CX_ALERT_OF_NODE &&
         (json_is_true(json_object_get(host, "awaits_recovery")) ||
          json_is_true(json_object_get(host, "is_recovering"))))

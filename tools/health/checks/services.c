@@ -61,6 +61,8 @@ static void add_service(const char *node_id, const json_t *service, json_t *chec
             json_object_set_new(added, "may_be_starting", json_true());
         if (json_is_string(json_object_get(check, "site")))
             json_object_set(added, "site", json_object_get(check, "site"));
+        if (json_is_string(json_object_get(check, "program")))
+            json_object_set(added, "program", json_object_get(check, "program"));
     }
 }
 

@@ -69,6 +69,8 @@ static void soften_first_failure(struct runner *runner, service_check *check, js
         if (check->due_ms > again_ms)
             check->due_ms = again_ms;
     }
+    if (check->outcome == NULL || check->was_critical != is_critical)
+        runner->has_site_news |= cx_starts_with(check->key, CX_SERVICE_WEBSITES " ");
     check->was_critical = is_critical;
 }
 

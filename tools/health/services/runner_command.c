@@ -52,6 +52,7 @@ static void runner_close(struct runner *runner)
     cx_json_free(&runner->hosts);
     cx_json_free(&runner->texts);
     cx_json_free(&runner->copies);
+    cx_json_free(&runner->site_programs);
     cx_free(&runner->settings_id);
     cx_free(&runner->program);
     cx_free(&runner->results_path);

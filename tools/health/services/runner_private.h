@@ -52,13 +52,17 @@ struct runner {
     char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
     int64_t notes_changed_ms; /* as it was when the results were last made */
     char *results_path;
-    json_t *published; /* with is_once: the results of the daemon, if there are any */
-    json_t *services;  /* as cx_services_load reads them */
-    char *settings_id; /* of the version of the settings that they were read from; NULL: none */
-    json_t *texts;     /* by service: its results as they were written, while they hold */
-    json_t *hosts;     /* cx_settings_hosts of that version */
-    json_t *copies;    /* by service: {"service","version","stamp","due_ms","is_asked"} */
-    cx_map *checks;    /* service_check, by key */
+    json_t *published;     /* with is_once: the results of the daemon, if there are any */
+    json_t *services;      /* as cx_services_load reads them */
+    char *settings_id;     /* of the version of the settings that they were read from; NULL: none */
+    json_t *texts;         /* by service: its results as they were written, while they hold */
+    json_t *hosts;         /* cx_settings_hosts of that version */
+    json_t *copies;        /* by service: {"service","version","stamp","due_ms","is_asked"} */
+    json_t *site_programs; /* what site-programs has printed last */
+    int64_t searched_ms;   /* when that was */
+    bool is_searching;
+    bool has_site_news; /* since then, a site has begun to work or to fail */
+    cx_map *checks;     /* service_check, by key */
     uint64_t generation;
     uint64_t scheduled; /* the generation whose checks are all in `checks` */
     uint64_t stamp;     /* cx_services_stamp before they were read; 0: read them again */
@@ -101,6 +105,9 @@ void runner_end_probe(void *owner, void *arg, json_t *result);
 void runner_follow_copies(struct runner *runner);
 /* Sets "version" and "upgraded_by" in the results of a service that has a version. */
 void runner_add_version(const struct runner *runner, const json_t *service, json_t *entry);
+
+/* runner_sites.c: searches for the programs behind the sites, if that is due. */
+void runner_follow_sites(struct runner *runner);
 
 /* share/schemas/cx-health-run-checks.json. New reference. */
 json_t *runner_describe(struct runner *runner);

@@ -141,6 +141,7 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
             json_array_append_new(checks, json_copy(check->outcome));
     }
     service_name_sites(service, checks);
+    service_name_programs(runner->site_programs, checks);
     excuse_start(service, checks);
     if (!runner->is_once)
         service_give_grace(checks, runner_ms_of(service, "ready_within_seconds"),
@@ -280,6 +281,7 @@ void runner_write_results(struct runner *runner)
     if (runner->is_once)
         return;
     follow_notes(runner);
+    runner_follow_sites(runner);
     if (runner->is_recovering || is_write_due(runner))
         follow_recovery(runner);
     if (!is_write_due(runner))

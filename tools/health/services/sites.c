@@ -56,6 +56,32 @@ void service_name_sites(const json_t *service, json_t *outcomes)
     }
 }
 
+void service_list_sites(const json_t *service, cx_list *sites)
+{
+    json_t *checks = json_object_get(service, "checks"), *check;
+    const char *name;
+
+    json_object_foreach (checks, name, check) {
+        CX_AUTO(cx_free) char *site = find_site(checks, name);
+
+        if (site != NULL)
+            cx_list_add_once(sites, site);
+    }
+}
+
+void service_name_programs(const json_t *found, json_t *outcomes)
+{
+    json_t *outcome;
+    size_t at;
+
+    json_array_foreach (outcomes, at, outcome) {
+        const json_t *site = json_object_get(found, cx_json_text_or_empty(outcome, "site"));
+        const json_t *program = json_array_get(json_object_get(site, "programs"), 0);
+
+        json_object_set(outcome, "program", json_object_get(program, "name"));
+    }
+}
+
 void service_fail_empty_site(const char *key, bool *had_body, json_t *result)
 {
     if (!cx_starts_with(key, CX_SERVICE_WEBSITES " "))

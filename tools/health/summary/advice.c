@@ -52,6 +52,7 @@ static struct remedy choose_for_service(const summary_problem *problem)
     const char *name = cx_json_text_or_empty(problem->check, "name");
     CX_AUTO(cx_free) char *given = summary_service_of(problem->check);
     const char *service = safe_name(given);
+    const char *site = json_string_value(json_object_get(problem->check, "site"));
 
     if (json_is_true(json_object_get(problem->check, "paused")))
         return (struct remedy){ANYWHERE, cx_format("sudo caxton jobs resume %s", safe_name(name))};
@@ -63,6 +64,9 @@ static struct remedy choose_for_service(const summary_problem *problem)
         return (struct remedy){ON_HOST, cx_format("sudo caxton service resume %s", service)};
     if (cx_ends_with(name, ".backup_age"))
         return remedy_of_row(CX_CHECK_SERVICE_BACKUP, service);
+    /* The runbook also takes the name of a site's check. That needs no quotes where a port or a path would. */
+    if (site != NULL && problem->health == CX_HEALTH_CRITICAL)
+        service = safe_name(site) == site && strchr(site, '.') != NULL ? site : safe_name(name);
     return remedy_of_row(problem->health == CX_HEALTH_CRITICAL ? CX_CHECK_SERVICE_CRITICAL
                                                                : CX_CHECK_SERVICE_WARNING,
                          service);

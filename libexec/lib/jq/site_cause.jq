@@ -1,0 +1,212 @@
+# The rules of site-look: which evidence is of this site and of this failure, and what follows from it. describe_site gives
+#
+#   cause      a word; "unknown" if no rule fits
+#   text       the same for people
+#   restart    the commands that can help, each as a list of words
+#   advice     what a person can do
+#   screen     the evidence, as [label, text]
+include "restore_users";
+
+def quoted: if test("^[A-Za-z0-9_@%+=:,./-]+$") then . else @sh end;
+def command: map(quoted) | join(" ");
+def listing: (.[:4] | join(", ")) + if length > 4 then " and \(length - 4) more" else "" end;
+
+# ---- the programs
+
+def processes_of($owner): read_processes | to_entries[] | select(.value.owner == $owner).key;
+
+def unit_state:
+    (read_units | first(.[]) // {})
+    | {state: (if .LoadState != "loaded" then "missing" elif .SubState // "" | startswith("auto-restart") then "restarting"
+               elif .ActiveState == "inactive" then (if .Result != "success" then "failed" elif (.TriggeredBy // "") == "" then "stopped" else "idle" end)
+               elif .ActiveState == "active" then "running" else .ActiveState end),
+       ended: (if .Result == "success" then null elif .ExecMainCode == "1" then "exit status \(.ExecMainStatus)" else .Result end),
+       is_out_of_memory: (.Result == "oom-kill"), has_given_up: (.Result == "start-limit-hit"),
+       triggers: [listed(["TriggeredBy"]) | select(endswith(".socket"))],
+       started: (.ExecMainStartTimestamp // "" | ltrimstr("@") | tonumber? // 0),
+       paths: [(.WorkingDirectory // "" | sub("^[!-]"; "")), (listed(["EnvironmentFiles"]) | strings | named_paths),
+               (listed(["ExecStart"]) | strings | named_paths | select(test("^/(usr/(?!local/)|s?bin/|run/|dev/)") | not))]};
+
+def container_state:
+    {state: (.State.Status // "missing" | if . != "exited" then . else "stopped" end), is_out_of_memory: (.State.OOMKilled == true),
+     paths: [.Mounts[]? | select(.Type == "bind").Source], address: [.NetworkSettings.Networks[]?.IPAddress],
+     started: (.State.StartedAt // "" | .[:19] + "Z" | fromdate? // 0)}
+    + if (.State.ExitCode // 0) == 0 then {} else {ended: "exit status \(.State.ExitCode)"} + if .State.Status == "exited" then {state: "failed"} else {} end end;
+
+# Gives the places of the site's code. The files of a web server and of PHP-FPM belong to all their sites.
+def homes($programs):
+    .server as $server | [.root, ($programs[] | select(.unit != $server and .pool == null or .container).paths[]) | strings | rtrimstr("/") | select(startswith("/") and (is_broad | not))]
+    | unique | . as $all | map(. as $path | select(all($all[]; . as $other | $path | startswith($other + "/") | not)));
+
+def restart_commands:
+    if .container then [manager + ["restart", .container]] else [manager + ("reset-failed", "restart" | [.]) + .triggers + [.unit]] end;
+
+def log_command: if .container then [.engine, "logs", "--tail", "100", .container] else ["journalctl", "--no-pager", "-n", "100", "--\(if .user then "user-" else "" end)unit", .unit] end | "sudo " + command;
+def state_text: "\(.name) is \(.state | if . == "failed" then "down" else . end)\(if .ended then "; it ended with \(.ended)" else "" end)";
+
+# ---- the logs
+
+# Gives the time of a line of nginx, Apache or PHP as if the host's zone were UTC.
+def line_time($offset):
+    first((capture("^(?<time>[0-9/]{10} [0-9:]{8})").time | strptime("%Y/%m/%d %T") | mktime),
+          (capture("^\\[... (?<time>... .. [0-9:]{8})[.0-9]* (?<year>[0-9]{4})") | "\(.year) \(.time)" | strptime("%Y %b %d %T") | mktime),
+          (capture("^\\[(?<time>..-...-.... [0-9:]{8})(?<utc> UTC)?") | (.time | strptime("%d-%b-%Y %T") | mktime) + if .utc then $offset else 0 end))?;
+
+def lines_since($since; $zone):
+    ($zone | (.[:1] + "1" | ltrimstr("+") | tonumber) * ((.[1:3] | tonumber) * 3600 + (.[3:] | tonumber) * 60)) as $offset
+    | .lines[-1500:][] | select(line_time($offset) - $offset >= $since);
+
+# nginx names the site in each line about a request. Apache does not, so there a line must name its files or its program.
+def is_of_site($route; $site; $is_shared):
+    ($site | capture("^(?<host>[^:/]*)[^/]*(?<path>.*)")) as {$host, $path}
+    | if test(", server: ") then
+          ([scan(", server: ([^,]*)")[0]][0] == $host or ([scan(", host: \"([^\":]*)")[0]][0] == $host))
+          and ([scan(", request: \"[A-Z]+ ([^ ]*)")[0]][0] // $path | startswith($path))
+      else ($is_shared | not) or (sub(", referer:? .*"; "") as $line | any(($route.root | strings | rtrimstr("/") + "/"), $route.addresses[]; . as $own | $line | contains($own))) end;
+
+# A stranger chooses the path that is not found, and so the words of that line.
+def is_noise: test("\\[(notice|info|debug|warn)]|:(notice|info|debug)]|(open|stat)\\(\\) \".* failed \\((2|20|36):|not found or unable to stat|script unknown|forbidden by rule|AH01630|SSL_do_handshake");
+def is_request: test("\"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) [^\"]*\" [0-9]{3}");
+def is_error: test("error|exception|fatal|panic|fail|denied|refused|cannot|can't|unable|killed|emerg|crit|too many|no space|out of memory|max_children|not found"; "i");
+def message: sub(", client: .*|, referer:? .*"; "") | sub("^([0-9/]{10} [0-9:]{8} \\[[a-z]+] [0-9#]+: (\\*[0-9]+ )?|(\\[[^]]*] )+)"; "") | .[:300];
+
+# Keeps the last of the lines that differ only in their numbers.
+def last_distinct($count): [to_entries | group_by(.value | gsub("[0-9]+"; "")) | map(last) | sort_by(.key)[].value][-$count:];
+
+# Of the log that the pools of PHP-FPM share, a line counts only for the pool that it names.
+def own_errors($facts):
+    . as $program | [.lines[], ($facts.logs[] | select(.file | IN($program.logs[]?)) | lines_since($facts.since; $facts.zone))
+        | select((is_request | not) and ([scan("\\[pool ([^]]+)]")[0]][0] | . == null or . == $program.pool))]
+    | map(select(is_error)) as $errors | if $errors == [] and $program.state != "running" then .[-3:] else $errors end;
+
+# ---- the databases
+
+# Gives each session that blocks others, and whether a program of the site is among those that wait.
+def blockers($facts; $programs):
+    [$facts.waits | rows / " " | select(length > 6) | {engine: .[0], port: .[1], waiter: .[2], database: .[3], client: .[4], id: .[5], seconds: .[6], state: (.[7:] | join(" "))}]
+    | select(. != []) | ($facts.processes | read_processes) as $processes | group_by([.engine, .port, .id])[] | . as $waits
+    | {processes: ($processes | with_entries(select(.value.comm != "postgres" or (.key | IN($waits[].waiter))))), sockets: $facts.sockets,
+       mariadb: (map(select(.engine == "MariaDB") | "\(.database)\t\(.client)") | join("\n")),
+       containers: [$programs[] | select(.container) | {Id: .owner, NetworkSettings: {Networks: [{IPAddress: .address[]}]}}]} as $known
+    | .[0] + {count: length, blocks_site: any(connected_owners($known; {databases: map(.database), container_databases: []}); IN($programs[].owner))};
+
+def blocker_text:
+    (if .id == "-" then "a session" else "the session \(.id)" end) + " of \(.engine)" + (if .state == "" then "" else " (\(.state), for \(.seconds) s)" end)
+    + " holds a lock for which \(.count) \(if .count == 1 then "waits" else "wait" end) in the database \(.database)";
+
+def blocker_advice:
+    if .id == "-" then "find the session that holds the lock: sudo mariadb -e 'SHOW FULL PROCESSLIST'"
+    else "end that session, which rolls its transaction back: sudo " + if .engine == "MariaDB" then "mariadb -e 'KILL \(.id)'"
+        else "runuser -u postgres -- psql -X -p \(.port) -c 'SELECT pg_catalog.pg_terminate_backend(\(.id))'" end end;
+
+# ---- the verdict
+
+def said($pattern): [.errors[] | select(test($pattern; "i"))] | last | values;
+def hangs: .symptom | test("answers 504|time|no answer|within"; "i");
+def restarted: {restart: (.program | restart_commands)};
+
+def lacking_resource:
+    .program as $program
+    | (said("No space left on device|Disk quota exceeded") as $line | {cause: "disk_full", text: "a disk is full: \($line)", advice: ["make room: sudo caxton runbook disk-full NODE"]}),
+      (((said("Too many open files|EMFILE") | ": " + .) // ($program.descriptors | select(length == 2 and .[0] >= .[1]) | ": all \(.[1]) are open")) as $proof
+       | {cause: "descriptors", text: "\($program.name) has run out of file descriptors\($proof). A restart helps until they have leaked again"} + restarted),
+      (select($program.is_out_of_memory) | {cause: "out_of_memory", text: "\($program.name) was killed, since it ran out of memory"} + if $program.state == "restarting" then {} else restarted end);
+
+def locked_table:
+    select(hangs or .waiting > 0 or any(said("lock"); true)) | first(.blockers[] | select(.blocks_site)) as $blocker
+    | {cause: "locked", text: "\(.program.name) waits for the database: \($blocker | blocker_text)", advice: [$blocker | blocker_advice]};
+
+def wrong_address:
+    select((.listens | not) and .addresses != [] and .program.state == "running" and .has_instead != [])
+    | {cause: "wrong_address", text: "\(.server // "the check") asks \(.addresses | listing), where nothing listens; \(.program.name) listens at \(.has_instead | listing). Make the two agree"};
+
+def unreachable_database:
+    said("could not connect to server|connection to server .*(refused|No such file|timeout)|Can't connect to .*server|\\[2002]|too many (connections|clients)|connection slots|ECONNREFUSED.*:(5432|3306|6379)") as $line
+    | {cause: "database", text: "\(.program.name) can't reach its database: \($line)", advice: ["see whether the database runs: sudo caxton status"]};
+
+# A file that changed before the site last worked counts only if the program has started since, and its error names that file.
+def bad_deploy:
+    . as $look | .program.started as $started
+    | [.files[] | select(.time >= $look.since or ($started >= $look.since and (.path as $path | any($look.errors[]; contains($path)))))]
+    | select(. != [] and ($look | .errors != [] or .program.ended != null or (.symptom | test("answers 500|now empty")))) as $files
+    | {cause: "deploy", text: "a deploy has changed \(map(.path) | listing), and since then \($look.program.name) fails\($look.errors | last | if . then ": " + . else "" end)",
+       undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--at", (map(.time) | min - 1 | floor | todate)]};
+
+def named_fault:
+    .program.name as $name | . as $look
+    | ["database_login", "is refused by its database", "password authentication failed|Access denied for user|no pg_hba.conf entry"],
+      ["permissions", "lacks a permission", "Permission denied|EACCES|Read-only file system"],
+      ["missing_module", "lacks a module", "No module named|ImportError|Cannot find module|undefined function|Class .* not found|cannot load such file|shared libraries|could not find driver"],
+      ["port_taken", "can't have its port", "Address already in use|EADDRINUSE"],
+      ["bad_settings", "refuses its code or its settings", "\\[emerg]|Syntax ?error|Parse error"],
+      ["out_of_memory", "needs more memory than it may have", "Allowed memory size"]
+    | . as [$cause, $words, $pattern] | {$cause, text: "\($name) \($words): \($look | said($pattern))"};
+
+def ended_program:
+    .program as $program | (.errors | last | if . then "; its last error: " + . else "" end) as $error | ($program | state_text + $error) as $text
+    | if $program.state == "missing" then {cause: "not_installed", text: "\($program.name) is not there any more"}
+      elif $program.state == "restarting" or $program.has_given_up then {cause: "failed", text: "it ends after each start: \($text)"}
+      elif $program.state == "idle" then select(.listens | not) | {cause: "stopped", text: "\($program.name) and its socket are stopped"} + restarted
+      elif $program.state | IN("failed", "stopped") then {cause: $program.state, $text} + restarted
+      else empty end;
+
+def stuck_program:
+    .program as $program
+    | (select($program.is_frozen or $program.state == "paused") | {cause: "hung", text: "\($program.name) is frozen, as by SIGSTOP"} + restarted),
+      (select(($program.pool or $program.has_php) and (.waiting > 0 or any(said("reached .*max_children|reached MaxRequestWorkers"); true)))
+       | {cause: "workers", text: ("all of PHP's workers in \($program.name) are busy, and \(.waiting) connections wait"
+            + ((said("max_children|MaxRequestWorkers") | ": " + .) // "")
+            + ". Turn away the client that takes them, or raise \(if $program.pool then "pm.max_children of the pool \($program.pool)" else "MaxRequestWorkers" end)")}),
+      (said("MemoryError|out of memory|Cannot allocate memory") as $line | {cause: "out_of_memory", text: "\($program.name) has run out of memory: \($line)"} + restarted),
+      (select(hangs and .waiting > 0) | {cause: "hung", text: "\($program.name) runs, but does not take the \(.waiting) connections that wait for it"} + restarted);
+
+def without_program:
+    if .elsewhere != [] then {cause: "elsewhere", text: "the program behind it is on another host, at \(.elsewhere | listing); cx does not know why it fails"}
+    elif .listens then empty
+    else {cause: "behind_proxy", text: "nothing listens at \(.addresses | listing), and cx knows no unit or container that did"} end;
+
+def verdict:
+    first(if .program == null then without_program
+          else lacking_resource, locked_table, wrong_address, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
+               (select(.program.unit != .server or .program.has_php) | .program.name as $name | .own_errors | last | values | {cause: "error", text: "\($name) runs, and reports: \(.)"}) end)
+    // {cause: "unknown", text: "cx does not know the cause\(.program | if . then "; " + state_text else "" end)"};
+
+# ---- the screen
+
+def visitor_lines:
+    .sites[]? | select(.requests > 0)
+    | "\(.requests) requests\(if .shared then " to all sites of \(.log)" else "" end), \(.error_percent)% of them answered with 5xx"
+      + ([.clients[:3][]? | "\(.address) (\(.requests))"] | if . == [] then "" else "; the busiest clients: " + join(", ") end);
+
+def backup_lines:
+    (.host // {} | to_entries[] | .key as $kind | .value | [(.added[] | "+" + .), (.removed[] | "-" + .), (.changed[] | "\(.name) \(.to)")] | select(. != []) | "\($kind): \(listing)"),
+    ([(.changed, .added, .removed, .metadata_changed)[]?.path] | select(. != []) | "files: \(listing)");
+
+def describe_site($facts):
+    . as $route | ($facts.programs | map(. + {errors: own_errors($facts)})) as $all
+    | ($all | map(select(.name | IN($route.programs[].name)))) as $programs
+    | (first(($all[] | select(.unit == $route.server and .unit != null and .state != "running")), ($programs[] | select(.state != "running")), $programs[]) // null) as $program
+    | [.logs[] as $log | $facts.logs[] | select(.file == $log.file) | lines_since($facts.since; $facts.zone)
+       | select((is_noise | not) and is_of_site($route; $facts.site; $log.is_shared))] as $server_lines
+    | ($program.errors // [] | map(message)) as $errors
+    | (. + {$program, since: $facts.since, symptom: $facts.symptom, homes: homes($programs), blockers: [blockers($facts; $programs)],
+            errors: (($server_lines | map(message | select($program.state == "running" or $program.pool or (test("upstream|AH0(0957|1114|2454|1079)") | not)))) + $errors),
+            own_errors: (($server_lines | map(message | select(test("PHP (Fatal|Parse)")))) + $errors),
+            files: [$facts.files | rows | capture("^(?<time>[0-9.]+) (?<path>.*)") | .time |= tonumber]}) as $look
+    | {site: $facts.site, since: ($facts.since | todate), programs: [$programs[] | {name, unit, container, state} | map_values(values)], restart: [], advice: []}
+      + ($look | verdict)
+    | .advice += [$program | objects | "read more of its log: \(log_command)"]
+    | .screen = [
+        ["worked", "last at \($facts.since | strflocaltime("%F %T")); only what came later is shown"],
+        (($programs + [$program | objects] | unique_by(.name))[] | ["program", state_text], (.errors | last_distinct(5)[] | ["its log", .[:300]])),
+        ($server_lines | map(message) | last_distinct(3)[] | [($route.server | rtrimstr(".service")), .]),
+        ($facts.visitors[] | ["visitors", visitor_lines]),
+        ($look.blockers[:3][] | ["lock", blocker_text + if .blocks_site then "" else "; this site is not among them" end]),
+        ([$look.files[] | select(.time >= $facts.since).path] | select(. != []) | ["changed", listing]),
+        ($facts.diff[] | ["changed", "by the backups, " + backup_lines])];
+
+def advise_undo($has_backup):
+    if .undo == null then .
+    elif $has_backup then .advice = ["undo the deploy: sudo caxton restore \(.undo | command)"] + .advice
+    else .advice = ["deploy the earlier version again; no backup from before the deploy has these files"] + .advice end
+    | del(.undo);

@@ -1,0 +1,90 @@
+# runbook-sites.bash: what the runbook service-down does for websites. site-look gathers and judges the evidence on a site's host.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=runbook-variables.bash
+source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
+
+sites_max=8 # that are looked at; when more fail, they have one cause
+
+# find_site_checks NAME: prints {checks} of a site, which is named as in a browser or by a check. False if there is none.
+find_site_checks() {
+    { cx-health services websites --all --json 2>/dev/null || true; } | jq -ce --arg name "$1" '
+        ($name | ascii_downcase | sub("^https?://"; "") | sub("/*([?#].*)?$"; "")) as $wanted | [.checks[] | select(.site)]
+        | first(map(select((.site | ascii_downcase) == $wanted or (.name | IN($name, "websites." + $name)))),
+                map(select(.site | ascii_downcase | sub("[:/].*"; "") == $wanted)) | select(. != []) | map(.site)) as $sites
+        | {checks: map(select(.site | IN($sites[])))}'
+}
+
+has_only_sites() {
+    jq -e '.checks != [] and all(.checks[]; .site and .node_id)' <<<"$found" >/dev/null
+}
+
+# find_last_pass NODE SITE: prints when the failing checks of the site last passed. If they never did, a quarter of an hour is looked at.
+find_last_pass() {
+    # shellcheck disable=SC2016 # expanded on the host
+    { on_node "$1" bash -c 'cat "$(cx-config get run_dir --raw)-services/results.json"' 2>/dev/null || true; } | jq -r --arg site "$2" '
+        [.services[].checks[]? | select(.site == $site and .status != "ok").passed_at | strings | .[:19] + "Z" | fromdate + 1] | min' 2>/dev/null |
+        integer "$((EPOCHSECONDS - 900))"
+}
+
+# look_at_site NODE SITE SYMPTOM: prints the answer of site-look, with node_id. NODE checks the site, and another host may serve it.
+look_at_site() {
+    local since name look problem="no nginx, Apache or other program of the hosts is known to serve it"
+    since=$(find_last_pass "$1" "$2")
+    for name in "$1" $(cluster_nodes | grep -vxF "$1" || true); do
+        # shellcheck disable=SC2016 # expanded on the host
+        if ! look=$(CX_REMOTE_TIMEOUT=120 on_node "$name" bash -c 'exec "$(caxton --library)/site-look" "$@"' look "$2" "$since" "$3"); then
+            problem="$name can't be looked at: $(<"$scratch/reason")"
+        elif jq -ce --arg node "$name" 'objects | .node_id = $node' <<<"$look"; then
+            return
+        fi
+    done
+    jq -nc --arg node "$1" --arg site "$2" --arg problem "$problem" '{node_id: $node, $site, cause: "unknown", text: "cx does not know the cause: \($problem)"}'
+}
+
+# diagnose_sites: the evidence keeps the form that it has for a service, and each host's gains `sites`.
+diagnose_sites() {
+    local name site symptom label text
+    : >"$scratch/sites"
+    while IFS=$'\t' read -r name site symptom; do
+        if [[ $symptom == *certificate\ @(ends\ in|has\ expired)* ]]; then
+            jq -nc --arg node "$name" --arg site "$site" \
+                '{node_id: $node, $site, cause: "certificate", text: "its certificate ends, or has ended: renew it, as by sudo certbot renew, and reload its web server"}'
+        else
+            look_at_site "$name" "$site" "$symptom" </dev/null
+        fi >"$scratch/site"
+        : >"$scratch/reason"
+        cat "$scratch/site" >>"$scratch/sites"
+        while IFS=$'\t' read -r label text; do
+            if is_on_terminal; then print_labeled "$label" "$text"; else say "$label: $text"; fi
+        done < <(jq -r 'select(.screen) | ["site", "\(.site) on \(.node_id)"], .screen[] | map(gsub("[[:cntrl:]]"; " ")) | join("\t")' "$scratch/site")
+    done < <(jq -r --argjson max "$sites_max" '.checks | group_by(.site)[:$max][] | [.[0].node_id, .[0].site, (map(.message) | join("; "))] | @tsv' <<<"$found")
+    detail=$(jq -sc 'group_by(.node_id) | map({key: .[0].node_id, value: {units: [], log: [], own_lines: [], others: [], sites: .}}) | from_entries' "$scratch/sites")
+}
+
+conclude_sites() {
+    local line restarts
+    local sentence='"\(.site): \(.text)" | gsub("[[:cntrl:]]"; " ")'
+    cause=$(jq -rs '.[0].cause' "$scratch/sites")
+    # Programs know these words for the service as a whole. The evidence has the cause of each site.
+    if [[ $target == websites && $cause != certificate ]]; then
+        cause=$(jq -r 'if all(.checks[]; .message | test(" answers 50[24]")) then "behind_proxy" else "no_unit" end' <<<"$found")
+    fi
+    explained=$(jq -rs "map($sentence) | join(\"; \")" "$scratch/sites")
+    while IFS= read -r line; do leaves "$line"; done < <(jq -r "select(.restart // [] == []) | $sentence" "$scratch/sites")
+    while IFS= read -r line; do advise "$line"; done < <(jq -rs --arg here "$(local_node)" '.[] | .node_id as $node | .advice[]?
+        | sub("disk-full NODE$"; "disk-full " + $node) | gsub("[[:cntrl:]]"; " ") | if $node == $here then . else "on \($node), " + . end' "$scratch/sites")
+    restarts=$(jq -rs '[.[] | select(.restart // [] != []) | "\(.restart[-1][-1]) on \(.node_id)"] | unique | join(", ")' "$scratch/sites")
+    [[ -z $restarts ]] || add_action restart_programs "restart $restarts"
+}
+
+# Each command goes back to the host that has proposed it.
+mitigate_restart_programs() {
+    local words
+    while IFS=$'\t' read -ra words; do
+        on_node "${words[@]}" >/dev/null </dev/null || [[ ${words[*]} == *reset-failed* ]] || leaves "${words[0]}: $(<"$scratch/reason")"
+        : >"$scratch/reason"
+    done < <(jq -rs 'map({node_id, restart}) | unique[] | [.node_id] + .restart[]? | @tsv' "$scratch/sites")
+    detail=$(jq -sc 'map(select(.restart // [] != []).node_id) | unique' "$scratch/sites")
+}
