@@ -54,9 +54,9 @@ setup_file() {
             echo "server { listen 80; server_name ${site%=*}.example.org; location / { proxy_pass http://${site#*=}; } }"
         done >/etc/nginx/sites-enabled/sites
         echo 127.0.0.1 {radio,shop,blog,wiki,chat,store,old}.example.org >>/etc/hosts
-        echo "Listen 8080" >/etc/apache2/ports.conf
+        echo "Listen 8088" >/etc/apache2/ports.conf
         printf "%s\n" "StartServers 2" "MaxRequestWorkers 2" >/etc/apache2/mods-available/mpm_prefork.conf
-        printf "%s\n" "<VirtualHost *:8080>" "ServerName blog.example.org" "DocumentRoot /var/www/blog" "</VirtualHost>" >/etc/apache2/sites-available/000-default.conf
+        printf "%s\n" "<VirtualHost *:8088>" "ServerName blog.example.org" "DocumentRoot /var/www/blog" "</VirtualHost>" >/etc/apache2/sites-available/000-default.conf
         install -D -m 644 /dev/stdin /var/www/blog/index.php <<<"<?php sleep((int) (\$_GET[\"wait\"] ?? 0)); echo 1;"
         systemctl start postgresql docker nginx apache2 radio shop wiki store
         runuser -u postgres -- psql -qc "CREATE USER \"www-data\"" -c "CREATE DATABASE shop OWNER \"www-data\""
@@ -69,8 +69,10 @@ setup_file() {
     make_cluster 1
     as_user node-1 'sudo caxton edit backup --from -' >&2 <<<'backup: {destinations: [{type: local, path: /srv/backups, off_host: true}]}'
     as_user node-1 'sudo caxton setup --yes --no-rest-of-host --notify-file /root/notify' >&2
-    as_user node-1 'sudo caxton edit services/websites --from -' >&2 <<<"$(on node-1 cat /etc/caxton/services/websites.yaml | sed 's/{http:/{interval: 3s, timeout: 3s, http:/')
-ready_within: 1s"
+    {
+        printf '%s\n' "ready_within: 1s" checks:
+        printf '  %s: {interval: 3s, timeout: 3s}\n' {radio,shop,wiki,chat,store}-example-org blog-example-org-8088
+    } | as_user node-1 'sudo caxton edit services/websites --merge -' >&2
     as_user node-1 'sudo caxton edit services/code --from -' >&2 <<<'backup: {paths: [/opt/store]}'
     wait_until 60 on node-1 caxton backup now >&2
     wait_until 90 all_sites_have '.status == "ok" and .program'
@@ -121,7 +123,7 @@ follow_advice() {
 }
 
 @test "site causes: PHP's workers are used up" {
-    on node-1 systemd-run --quiet --unit crawler sh -c 'for n in 1 2 3; do curl -s "http://blog.example.org:8080/?wait=600" & done; wait'
+    on node-1 systemd-run --quiet --unit crawler sh -c 'for n in 1 2 3; do curl -s "http://blog.example.org:8088/?wait=600" & done; wait'
     follow_page blog apache2.service
     assert_output --partial "all of PHP's workers in apache2.service are busy"
     refute_output --partial planned

@@ -154,11 +154,11 @@ def stuck_program:
     .program as $program
     | (select($program.is_frozen or $program.state == "paused") | {cause: "hung", text: "\($program.name) is frozen, as by SIGSTOP"} + restarted),
       (select(($program.pool or $program.has_php) and (.waiting > 0 or any(said("reached .*max_children|reached MaxRequestWorkers"); true)))
-       | {cause: "workers", text: ("all of PHP's workers in \($program.name) are busy, and \(.waiting) connections wait"
+       | {cause: "workers", text: ("all of PHP's workers in \($program.name) are busy, and connections wait"
             + ((said("max_children|MaxRequestWorkers") | ": " + .) // "")
             + ". Turn away the client that takes them, or raise \(if $program.pool then "pm.max_children of the pool \($program.pool)" else "MaxRequestWorkers" end)")}),
       (said("MemoryError|out of memory|Cannot allocate memory") as $line | {cause: "out_of_memory", text: "\($program.name) has run out of memory: \($line)"} + restarted),
-      (select(hangs and .waiting > 0) | {cause: "hung", text: "\($program.name) runs, but does not take the \(.waiting) connections that wait for it"} + restarted);
+      (select(hangs and .waiting > 0) | {cause: "hung", text: "\($program.name) runs, but does not take the connections that wait for it"} + restarted);
 
 def without_program:
     if .elsewhere != [] then {cause: "elsewhere", text: "the program behind it is on another host, at \(.elsewhere | listing); cx does not know why it fails"}
@@ -200,10 +200,10 @@ def describe_site($facts):
         ["worked", "last at \($facts.since | strflocaltime("%F %T")); only what came later is shown"],
         (($programs + [$program | objects] | unique_by(.name))[] | ["program", state_text], (.errors | last_distinct(5)[] | ["its log", .[:300]])),
         ($server_lines | map(message) | last_distinct(3)[] | [($route.server | rtrimstr(".service")), .]),
-        ($facts.visitors[] | ["visitors", visitor_lines]),
+        ($facts.visitors[] | visitor_lines | ["visitors", .]),
         ($look.blockers[:3][] | ["lock", blocker_text + if .blocks_site then "" else "; this site is not among them" end]),
         ([$look.files[] | select(.time >= $facts.since).path] | select(. != []) | ["changed", listing]),
-        ($facts.diff[] | ["changed", "by the backups, " + backup_lines])];
+        ($facts.diff[] | backup_lines | ["changed", "by the backups, " + .])];
 
 def advise_undo($has_backup):
     if .undo == null then .
