@@ -20,12 +20,12 @@ has_only_sites() {
     jq -e '.checks != [] and all(.checks[]; .site and .node_id)' <<<"$found" >/dev/null
 }
 
-# find_last_pass NODE SITE: prints when the failing checks of the site last passed. If they never did, a quarter of an hour is looked at.
+# find_last_pass NODE SITE: prints when the failing checks of the site last passed. 0: that is not known.
 find_last_pass() {
     # shellcheck disable=SC2016 # expanded on the host
     { on_node "$1" bash -c 'cat "$(cx-config get run_dir --raw)-services/results.json"' 2>/dev/null || true; } | jq -r --arg site "$2" '
         [.services[].checks[]? | select(.site == $site and .status != "ok").passed_at | strings | .[:19] + "Z" | fromdate + 1] | min' 2>/dev/null |
-        integer "$((EPOCHSECONDS - 900))"
+        integer 0
 }
 
 # look_at_site NODE SITE SYMPTOM: prints the answer of site-look, with node_id. NODE checks the site, and another host may serve it.
@@ -72,10 +72,13 @@ conclude_sites() {
         cause=$(jq -r 'if all(.checks[]; .message | test(" answers 50[24]")) then "behind_proxy" else "no_unit" end' <<<"$found")
     fi
     explained=$(jq -rs "map($sentence) | join(\"; \")" "$scratch/sites")
-    while IFS= read -r line; do leaves "$line"; done < <(jq -r "select(.restart // [] == []) | $sentence" "$scratch/sites")
+    while IFS= read -r line; do leaves "$line"; done < <(jq -r "select(.restart | length == 0) | $sentence" "$scratch/sites")
     while IFS= read -r line; do advise "$line"; done < <(jq -rs --arg here "$(local_node)" '.[] | .node_id as $node | .advice[]?
         | sub("disk-full NODE$"; "disk-full " + $node) | gsub("[[:cntrl:]]"; " ") | if $node == $here then . else "on \($node), " + . end' "$scratch/sites")
-    restarts=$(jq -rs '[.[] | select(.restart // [] != []) | "\(.restart[-1][-1]) on \(.node_id)"] | unique | join(", ")' "$scratch/sites")
+    if ! is_on_terminal; then # a terminal gets these at the end
+        for line in "${follow_up[@]}"; do say "next: $line"; done
+    fi
+    restarts=$(jq -rs '[.[] | select(.restart | length > 0) | "\(.restart[-1][-1]) on \(.node_id)"] | unique | join(", ")' "$scratch/sites")
     [[ -z $restarts ]] || add_action restart_programs "restart $restarts"
 }
 
@@ -86,5 +89,5 @@ mitigate_restart_programs() {
         on_node "${words[@]}" >/dev/null </dev/null || [[ ${words[*]} == *reset-failed* ]] || leaves "${words[0]}: $(<"$scratch/reason")"
         : >"$scratch/reason"
     done < <(jq -rs 'map({node_id, restart}) | unique[] | [.node_id] + .restart[]? | @tsv' "$scratch/sites")
-    detail=$(jq -sc 'map(select(.restart // [] != []).node_id) | unique' "$scratch/sites")
+    detail=$(jq -sc 'map(select(.restart | length > 0).node_id) | unique' "$scratch/sites")
 }

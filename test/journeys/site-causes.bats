@@ -94,7 +94,7 @@ follow_page() {
     wait_until 240 page_of "$1"
     page=$(page_of "$1")
     [[ $page == *"served by $2"* ]] || fail "$page"
-    run as_user node-1 "sudo $(grep -o 'caxton runbook service-down [^ ]*[a-z0-9]' <<<"$page") --dry-run --table 2>&1"
+    run as_user node-1 "sudo $(grep -o 'caxton runbook service-down [^ ]*[a-z0-9]' <<<"$page") --dry-run 2>&1"
     echo "$output" >&3
     for other in old "${sites[@]}"; do
         [[ $other == "$1" ]] || refute_output --regexp "${other}[.-](example|service)"

@@ -112,8 +112,9 @@ def lacking_resource:
        | {cause: "descriptors", text: "\($program.name) has run out of file descriptors\($proof). A restart helps until they have leaked again"} + restarted),
       (select($program.is_out_of_memory) | {cause: "out_of_memory", text: "\($program.name) was killed, since it ran out of memory"} + if $program.state == "restarting" then {} else restarted end);
 
+# Requests that wait use up descriptors and workers, so a lock goes before those.
 def locked_table:
-    select(hangs or .waiting > 0 or any(said("lock"); true)) | first(.blockers[] | select(.blocks_site)) as $blocker
+    select(hangs or .waiting > 0 or any(said("\\block|Too many open files"); true)) | first(.blockers[] | select(.blocks_site)) as $blocker
     | {cause: "locked", text: "\(.program.name) waits for the database: \($blocker | blocker_text)", advice: [$blocker | blocker_advice]};
 
 def wrong_address:
@@ -127,10 +128,10 @@ def unreachable_database:
 # A file that changed before the site last worked counts only if the program has started since, and its error names that file.
 def bad_deploy:
     . as $look | .program.started as $started
-    | [.files[] | select(.time >= $look.since or ($started >= $look.since and (.path as $path | any($look.errors[]; contains($path)))))]
+    | [.files[] | select(($look.has_worked and .time >= $look.since) or ($started >= $look.since and (.path as $path | any($look.errors[]; contains($path)))))]
     | select(. != [] and ($look | .errors != [] or .program.ended != null or (.symptom | test("answers 500|now empty")))) as $files
     | {cause: "deploy", text: "a deploy has changed \(map(.path) | listing), and since then \($look.program.name) fails\($look.errors | last | if . then ": " + . else "" end)",
-       undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--at", (map(.time) | min - 1 | floor | todate)]};
+       undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--stop-users", "--at", (map(.time) | min - 1 | floor | todate)]};
 
 def named_fault:
     .program.name as $name | . as $look
@@ -167,7 +168,7 @@ def without_program:
 
 def verdict:
     first(if .program == null then without_program
-          else lacking_resource, locked_table, wrong_address, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
+          else locked_table, lacking_resource, wrong_address, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
                (select(.program.unit != .server or .program.has_php) | .program.name as $name | .own_errors | last | values | {cause: "error", text: "\($name) runs, and reports: \(.)"}) end)
     // {cause: "unknown", text: "cx does not know the cause\(.program | if . then "; " + state_text else "" end)"};
 
@@ -189,7 +190,7 @@ def describe_site($facts):
     | [.logs[] as $log | $facts.logs[] | select(.file == $log.file) | lines_since($facts.since; $facts.zone)
        | select((is_noise | not) and is_of_site($route; $facts.site; $log.is_shared))] as $server_lines
     | ($program.errors // [] | map(message)) as $errors
-    | (. + {$program, since: $facts.since, symptom: $facts.symptom, homes: homes($programs), blockers: [blockers($facts; $programs)],
+    | (. + {$program, since: $facts.since, has_worked: $facts.has_worked, symptom: $facts.symptom, homes: homes($programs), blockers: [blockers($facts; $programs)],
             errors: (($server_lines | map(message | select($program.state == "running" or $program.pool or (test("upstream|AH0(0957|1114|2454|1079)") | not)))) + $errors),
             own_errors: (($server_lines | map(message | select(test("PHP (Fatal|Parse)")))) + $errors),
             files: [$facts.files | rows | capture("^(?<time>[0-9.]+) (?<path>.*)") | .time |= tonumber]}) as $look
@@ -197,7 +198,7 @@ def describe_site($facts):
       + ($look | verdict)
     | .advice += [$program | objects | "read more of its log: \(log_command)"]
     | .screen = [
-        ["worked", "last at \($facts.since | strflocaltime("%F %T")); only what came later is shown"],
+        ["worked", ($facts.since | strflocaltime("%F %T") | if $facts.has_worked then "last at \(.); only what came later is shown" else "cx does not know when; what came after \(.) is shown" end)],
         (($programs + [$program | objects] | unique_by(.name))[] | ["program", state_text], (.errors | last_distinct(5)[] | ["its log", .[:300]])),
         ($server_lines | map(message) | last_distinct(3)[] | [($route.server | rtrimstr(".service")), .]),
         ($facts.visitors[] | visitor_lines | ["visitors", .]),

@@ -190,7 +190,9 @@ void cx_alerts_list_suspects(const cx_alerts *alerts, const cx_alert_rules *rule
             other->clears > 0)
             continue;
         kind = cx_check_named(rule->condition.name);
-        if (kind == CX_CHECK_FAILED_UNITS && strcmp(other->subject, host) == 0)
+        /* When the site's own program is known, the other units belong to something else. */
+        if (kind == CX_CHECK_FAILED_UNITS && strcmp(other->subject, host) == 0 &&
+            json_object_get(failure, "program") == NULL)
             add_recent_parts(other, from_ms, names);
         if (kind == CX_CHECK_SERVICE_CRITICAL && other->since_ms >= from_ms &&
             cx_json_find(other->failures, "node_id", host) != NULL)
