@@ -95,7 +95,6 @@ follow_page() {
     page=$(page_of "$1")
     [[ $page == *"served by $2"* ]] || fail "$page"
     run as_user node-1 "sudo $(grep -o 'caxton runbook service-down [^ ]*[a-z0-9]' <<<"$page") --dry-run 2>&1"
-    echo "$output" >&3
     for other in old "${sites[@]}"; do
         [[ $other == "$1" ]] || refute_output --regexp "${other}[.-](example|service)"
     done
@@ -117,7 +116,7 @@ follow_advice() {
     on node-1 systemd-run --quiet --uid postgres sh -c '{ echo "BEGIN; LOCK orders;"; sleep 600; } | psql shop'
     follow_page shop shop.service
     assert_output --regexp 'shop.service waits for the database: the session [0-9]+ of PostgreSQL .idle in transaction'
-    refute_output --partial planned
+    refute_output --partial restart_programs
     follow_advice "end that session"
     on node-1 curl -fsS --max-time 20 http://shop.example.org/
 }
@@ -126,7 +125,7 @@ follow_advice() {
     on node-1 systemd-run --quiet --unit crawler sh -c 'for n in 1 2 3; do curl -s "http://blog.example.org:8088/?wait=600" & done; wait'
     follow_page blog apache2.service
     assert_output --partial "all of PHP's workers in apache2.service are busy"
-    refute_output --partial planned
+    refute_output --partial restart_programs
     on node-1 bash -c 'systemctl stop crawler; systemctl kill --signal KILL apache2; systemctl restart apache2'
 }
 
@@ -134,7 +133,7 @@ follow_advice() {
     on node-1 bash -ec 'sed -i s/wiki.sock/wiki2.sock/ /etc/nginx/sites-enabled/sites; systemctl reload nginx'
     follow_page wiki wiki.service
     assert_output --partial 'asks /run/wiki/wiki2.sock, where nothing listens; wiki.service listens at /run/wiki/wiki.sock'
-    refute_output --partial planned
+    refute_output --partial restart_programs
     on node-1 bash -ec 'sed -i s/wiki2.sock/wiki.sock/ /etc/nginx/sites-enabled/sites; systemctl reload nginx'
 }
 
@@ -150,7 +149,7 @@ follow_advice() {
     on node-1 bash -ec 'sed -i "1i import left_pad" /opt/store/app.py; systemctl restart store'
     follow_page store store.service
     assert_output --regexp "a deploy has changed /opt/store/app.py.*No module named 'left_pad'"
-    refute_output --partial planned
+    refute_output --partial restart_programs
     follow_advice "undo the deploy" " --yes"
     wait_until 30 on node-1 curl -fsS http://store.example.org/
 }

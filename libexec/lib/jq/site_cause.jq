@@ -121,6 +121,10 @@ def wrong_address:
     select((.listens | not) and .addresses != [] and .program.state == "running" and .has_instead != [])
     | {cause: "wrong_address", text: "\(.server // "the check") asks \(.addresses | listing), where nothing listens; \(.program.name) listens at \(.has_instead | listing). Make the two agree"};
 
+def renamed_socket:
+    select((.listens | not) and .neighbours != [] and (.program.state // "missing") == "missing")
+    | {cause: "wrong_address", text: "\(.server) asks \(.addresses | listing), where nothing listens; that directory has \(.neighbours | listing) instead"};
+
 def unreachable_database:
     said("could not connect to server|connection to server .*(refused|No such file|timeout)|Can't connect to .*server|\\[2002]|too many (connections|clients)|connection slots|ECONNREFUSED.*:(5432|3306|6379)") as $line
     | {cause: "database", text: "\(.program.name) can't reach its database: \($line)", advice: ["see whether the database runs: sudo caxton status"]};
@@ -167,7 +171,7 @@ def without_program:
     else {cause: "behind_proxy", text: "nothing listens at \(.addresses | listing), and cx knows no unit or container that did"} end;
 
 def verdict:
-    first(if .program == null then without_program
+    first(renamed_socket, if .program == null then without_program
           else locked_table, lacking_resource, wrong_address, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
                (select(.program.unit != .server or .program.has_php) | .program.name as $name | .own_errors | last | values | {cause: "error", text: "\($name) runs, and reports: \(.)"}) end)
     // {cause: "unknown", text: "cx does not know the cause\(.program | if . then "; " + state_text else "" end)"};

@@ -9,6 +9,7 @@
 #   waiting      how many connections wait there to be accepted
 #   programs     [{name, unit} or {name, container, engine}]. A pool of PHP-FPM adds `pool` and `logs`
 #   has_instead  where those programs listen
+#   neighbours   the sockets in the directories of its own sockets, such as that of another version of PHP
 include "restore_users";
 
 def words: [splits(" +") | select(. != "")];
@@ -100,6 +101,7 @@ def follow_site($facts):
     | {$server, root: values_of("root")[0], $addresses, elsewhere: ($addresses - $here), $programs, waiting: ([$listeners[].waiting] | add // 0),
        logs: [values_of("log") | unique[] as $file | {$file, is_shared: any($facts.routes[]; .[2:4] == ["log", $file] and .[4] != ($lines[] | select(.[2:4] == ["log", $file])[4]))}],
        listens: ($listeners != [] or any($here[] as $address | containers_at($facts; $address); .State.Running)),
+       neighbours: [$here[] | plain_path | capture("^(?<directory>/.+/.+/)[^/]*$").directory as $directory | $facts.listeners[].address | select(startswith($directory))],
        has_instead: [$facts.listeners[] | select(any(.owners[]; IN($programs[].unit))).address] | unique};
 
 def follow_sites($texts; $sites):
