@@ -24,7 +24,7 @@ has_only_sites() {
 find_last_pass() {
     # shellcheck disable=SC2016 # expanded on the host
     { on_node "$1" bash -c 'cat "$(cx-config get run_dir --raw)-services/results.json"' 2>/dev/null || true; } | jq -r --arg site "$2" '
-        [.services[].checks[]? | select(.site == $site and .status != "ok").passed_at | strings | .[:19] + "Z" | fromdate + 1] | min' 2>/dev/null |
+        [.services[].checks[]? | select(.site == $site and .status != "ok").passed_at | strings | .[:19] + "Z" | fromdate] | min' 2>/dev/null |
         integer 0
 }
 
