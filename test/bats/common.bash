@@ -392,6 +392,13 @@ need() {
     done
 }
 
+# need_mysql_package [8.0|8.4]: sets MYSQL_PACKAGE to the package of test/journeys/mysql-package.
+need_mysql_package() {
+    type -P micromamba >/dev/null || skip "needs micromamba, for conda-forge's MySQL"
+    export MYSQL_PACKAGE
+    MYSQL_PACKAGE=$("$CX_ROOT/test/journeys/mysql-package" "$@")
+}
+
 # has_right RIGHT: tries it, since root in a container may lack it.
 #   mount     mount in a namespace of its own
 #   firewall  change the rules of nftables
