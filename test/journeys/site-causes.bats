@@ -109,7 +109,7 @@ follow_page() {
 
 # follow_advice WORDS: runs the command that the screen advises after these words.
 follow_advice() {
-    as_user node-1 "$(sed -n "s/.*$1[^:]*: sudo /sudo /p" <<<"$output")${2-}"
+    as_user node-1 "$(sed -n "s/^service-down: next: $1[^:]*: sudo /sudo /p" <<<"$output")${2-}"
 }
 
 @test "site causes: a locked table" {
