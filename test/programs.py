@@ -30,7 +30,7 @@ OPTIONAL = {
     # These come with the services that share/services describes.
     "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
     "pg_conftool", "pg_ctl", "pg_createcluster", "mariadb", "mariadbd", "mariadb-dump", "mariadb-install-db", "my_print_defaults",
-    "createdb", "dropdb", "mariadb-tzinfo-to-sql", "podman", "ufw", "cc",
+    "createdb", "dropdb", "mariadb-tzinfo-to-sql", "mysql", "mysqld", "mysqldump", "podman", "ufw", "cc",
     "iptables-save", "ip6tables-save",  # a host without them has no rules of iptables
     "chattr", "lsattr", "debconf-communicate", "systemd-escape", "python3",  # every Debian that a recovery or a journey runs on has them
     "nginx", "sshd", "iptables", "ipset", "netfilter-persistent",  # asked about their own settings, where a host has them

@@ -320,7 +320,7 @@ static const cx_rule stream_keys[] = {
     {"save", CX_TYPE_COMMAND, CX_REQUIRED, .doc = "Prints the data."},
     {"load", CX_TYPE_COMMAND, .doc = "Reads the data from stdin at a restore."},
     {"drill", CX_TYPE_COMMAND, .read = read_drill, .kind = "command, or `false`",
-     .derived = "the one for `load-postgresql` or `load-mariadb`, else none",
+     .derived = "the one for `load-postgresql`, `load-mariadb` or `load-mysql`, else none",
      .doc = "Reads the data from stdin in a drill, and loads it into a scratch server in its "
             "working directory; if it fails, the drill fails."},
     {"drill_sandbox", CX_TYPE_FLAG, .derived = "`true`",

@@ -33,7 +33,7 @@ tell_advice() {
 # tell_about_databases FOUND: for the servers that the settings save, and those in this answer of discover.
 tell_about_databases() {
     local kind node
-    for kind in mariadb redis; do
+    for kind in mariadb mysql redis; do
         [[ $1 == *"/save-$kind"* ]] || grep -rqsF "/save-$kind" "$draft/services" || continue
         at_once "$scratch/advice" "$living_nodes" on_node bash -c "$(declare -f advise_on_host); advise_on_host \"\$1\"" advise "$kind"
         for node in $living_nodes; do tell_advice "$node" "$kind"; done

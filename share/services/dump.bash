@@ -1,4 +1,4 @@
-# dump.bash: what the scripts for PostgreSQL and MariaDB share.
+# dump.bash: what the scripts for PostgreSQL, MariaDB and MySQL share.
 # shellcheck shell=bash
 
 # fail STATUS MESSAGE

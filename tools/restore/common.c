@@ -190,7 +190,8 @@ const char *restore_find_loader(const json_t *stream)
     json_array_foreach (json_object_get(stream, "load"), at, word) {
         const char *name = strrchr(json_string_value(word), '/') ?: "";
 
-        if (strcmp(name, "/load-postgresql") == 0 || strcmp(name, "/load-mariadb") == 0)
+        if (strcmp(name, "/load-postgresql") == 0 || strcmp(name, "/load-mariadb") == 0 ||
+            strcmp(name, "/load-mysql") == 0)
             return json_string_value(word);
     }
     return NULL;

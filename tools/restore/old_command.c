@@ -52,7 +52,8 @@ const cx_command restore_old = {
     .description =
         "A restore keeps the files that it replaces. This lists each such copy with the "
         "room that it takes; `of` is the directory that its files were in. You may also "
-        "remove a copy with rm. Replaced databases of PostgreSQL and MariaDB are in `databases`. "
+        "remove a copy with rm. Replaced databases of PostgreSQL, MariaDB and MySQL are in "
+        "`databases`. "
         "`not_asked` has the "
         "services whose server has failed; with --discard-databases the exit status is then 1.",
     .options = options,

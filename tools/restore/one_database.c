@@ -72,7 +72,7 @@ bool restore_find_database_service(const cx_config *config, char **name, cx_err 
         cx_buffer_addf(&names, "%s%s", count > 0 ? ", " : "", services.items[count]);
     if (count == 0)
         return cx_fail(err, CX_NOT_FOUND,
-                       "no service of this host has a dump of PostgreSQL or MariaDB");
+                       "no service of this host has a dump of PostgreSQL, MariaDB or MySQL");
     if (count > 1)
         return cx_fail(err, CX_USAGE, "--database needs a --service: one of %.300s",
                        (const char *)names.data);
@@ -148,7 +148,7 @@ bool restore_pick_database(const cx_run *run, const restore_job *job, const char
     cx_err lack;
 
     cx_fail(&lack, CX_NOT_FOUND,
-            "it has no dump that load-postgresql, load-mariadb or compose loads");
+            "it has no dump that load-postgresql, load-mariadb, load-mysql or compose loads");
     json_object_foreach (restore_streams_of(job->service), name, stream) {
         CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
         const bool is_wanted =

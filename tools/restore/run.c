@@ -13,7 +13,8 @@ static const cx_option options[] = {
      "printed, with only its database running; a service file that the host lacks comes from the "
      "backup"},
     {"database", CX_LIST(restore_options, databases), "NAME", NULL,
-     "restore only this database of PostgreSQL or MariaDB from a service's dump; --service is "
+     "restore only this database of PostgreSQL, MariaDB or MySQL from a service's dump; --service "
+     "is "
      "needed only if several have dumps, and the call has nothing else"},
     {"as", CX_TEXT(restore_options, database_as), "NAME", NULL,
      "with --database: load it under this new name; nothing is stopped"},

@@ -15,8 +15,10 @@
 #   watch         directories that change when the answer does
 
 def services: $descriptions[0][];
-def unit_patterns: {postgresql: "^postgresql[.@]", mariadb: "^(mariadb|mysqld?)[.@]", redis: "^redis(-server)?[.@]", nginx: "^nginx[.]"};
-def dump_patterns: {postgresql: "pg_dump|pg_basebackup|save-postgresql", mariadb: "mysqldump|mariadb-dump|maria(db-)?backup|save-mariadb"};
+def unit_patterns: {postgresql: "^postgresql[.@]", mariadb: "^(mariadb|mysqld?)[.@]", mysql: "^mysqld?[.@]",
+    redis: "^redis(-server)?[.@]", nginx: "^nginx[.]"};
+def dump_patterns: {postgresql: "pg_dump|pg_basebackup|save-postgresql", mariadb: "mysqldump|mariadb-dump|maria(db-)?backup|save-mariadb",
+    mysql: "mysqldump|xtrabackup|save-mysql"};
 def has_unit($kind): any(.unit[]?; test(unit_patterns[$kind]));
 def is_for($kind): has_unit($kind) or (.service == $kind and (.unit // []) == []);
 def watches_postfix: any(services; .service == "postfix" or any(.checks[]?.exec[0]?; strings | endswith("/check-postfix")));
@@ -38,7 +40,7 @@ def dumps($kind):
 def reaches($server; $is_alone):
     $server.kind != "postgresql" or (test("pg_dump|pg_basebackup|save-postgresql ") | not) or contains($server.name) or contains($server.server)
     or $is_alone or ($server.server == "5432" and (test(" -p|--port|--cluster|PGPORT|PGCLUSTER") | not));
-def is_of_some_databases: test("pg_dump\\b|save-(postgresql|mariadb)( --[a-z]+[ =]\\S+)* [^-]") or (test("mysqldump|mariadb-dump") and (test("--all-databases| -A\\b") | not));
+def is_of_some_databases: test("pg_dump\\b|save-(postgresql|mariadb|mysql)( --[a-z]+[ =]\\S+)* [^-]") or (test("mysqldump|mariadb-dump") and (test("--all-databases| -A\\b") | not));
 
 # The options that leave a dump whole, and on this host's server.
 def known_options: {
@@ -49,11 +51,12 @@ def known_options: {
 def is_call($program; $options): .save | join(" ") | test("\\A([\\w./+-]*/)?(\($program))( (\($options)))*\\z");
 
 # Stricter than the rules for a warning, since the database's files are left out for it. An ordinary user of MariaDB dumps only
-# what it may read.
+# what it may read, and MySQL's own dump of all databases lacks the routines.
 def is_surely_whole($server; $is_alone):
     known_options[$server.kind] as $known
     | (.save == [.save[0]] and (.save[0] | split("/")[-1]) == "save-\($server.kind)")
-      or if $server.kind == "mariadb" then
+      or if $server.kind == "mysql" then false
+         elif $server.kind == "mariadb" then
              IN(.user; "root", "mysql") and is_call("mysqldump|mariadb-dump"; $known) and any(.save[]; test("^(--all-databases|-[ERq]*A)"))
          elif is_call("pg_dumpall"; $known) then $is_alone or $server.server == "5432"
          else is_call("pg_dumpall"; "\($known)|(-p ?|--port[ =])\($server.server)|--cluster[ =]\\Q\($server.name)\\E")
@@ -161,7 +164,7 @@ def list_unsafe($found; $containers; $undumped):
         ($found[] | select(.kind == "redis" and all(services.backup.streams[]?.save[]; contains("redis") | not))
             | {kind: "server", name, path} + place_in("redis")),
         ($found[] | select(.kind == "site") | {kind, name, path} + place_in("nginx")),
-        ($found[] | select(.kind == "uploads") | {kind, name, path, needs_edit: true} + place_in("mariadb")),
+        ($found[] | select(.kind == "uploads") | {kind, name, path, needs_edit: true} + place_in(first($found[].kind | select(. == "mysql")) // "mariadb")),
         ($projects[] | data_of_project),
         ($found[] | select(IN(.kind; "volume", "container")) | . as $mount
             | select(any($projects[].data[]; .path == $mount.path or [.kind, .name] == [$mount.kind, $mount.name]) or is_of_resting_project($projects) | not)

@@ -51,7 +51,7 @@ measure_containers() {
 measure_replaced() {
     local port owner
     cx-restore old --json | jq -c '.copies[] | select(.bytes > 0) | {what: "\(.path) (replaced by a restore)", bytes}' || true
-    find_excluded '/var/lib/mysql/replaced.old-*.sql' | measure "the databases of MariaDB that a restore has replaced"
+    find_excluded '/var/lib/mysql/replaced.old-*.sql' | measure "the databases of MariaDB or MySQL that a restore has replaced"
     type -P pg_lsclusters >/dev/null || return 0
     pg_lsclusters --no-header | while read -r _ _ port _ owner _; do
         ask_postgresql "$owner" "$port" 20 "
