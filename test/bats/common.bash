@@ -417,6 +417,13 @@ need_right() {
     has_right "$1" || skip "this host does not give the right: $1 (root, and in a container its capability)"
 }
 
+# drop_capabilities_in_bwrap DIRECTORY: makes DIRECTORY, and puts a bwrap there that is like Ubuntu's, first in PATH.
+drop_capabilities_in_bwrap() {
+    install -D "$CX_ROOT/test/bwrap-without-capabilities" "$1/bwrap"
+    ln -s "$(type -P bwrap)" "$1/bwrap.real"
+    PATH=$1:$PATH
+}
+
 # need_sandbox: skips the test where a drill can't make the sandbox in which it loads a dump, as in many containers.
 need_sandbox() {
     bwrap --unshare-net --unshare-pid --unshare-ipc --ro-bind / / --proc /proc --dev /dev true || skip "needs namespaces for the sandbox of a dump"

@@ -9,6 +9,7 @@ setup_file() {
     # They share folders, and a hostile agent takes what it gets.
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true
     PLACE=$(mktemp -d)
+    drop_capabilities_in_bwrap "$PLACE/ubuntu"
     export PLACE PATH_BEFORE=$PATH
     chmod 0755 "$PLACE"
     mkdir "$PLACE/refusing"

@@ -154,10 +154,12 @@ is_gone() {
     ! pgrep -fx "$1"
 }
 
-@test "a drill's scratch server has a network of its own, none of the host's data, and ends with the drill" {
+@test "a drill's scratch server has a network of its own, none of the host's data, needs no capability, and ends with the drill" {
     need_sandbox
+    drop_capabilities_in_bwrap "$W/bin"
     local server="sleep 300.$BASHPID"
     describe '.drill = $sh' "set -x; [ \$(id -u) != 0 ]; [ \$(readlink /proc/self/ns/net) != '$(readlink /proc/self/ns/net)' ]
+        grep -q '^NoNewPrivs:.1' /proc/self/status; grep -q '^CapPrm:.0*\$' /proc/self/status; [ ! -e /proc/$BASHPID ]
         [ ! -e $W/src ]; [ ! -e /var/lib ]; [ -z \"\$W\$(ls /run)\" ]; setsid $server >/dev/null 2>&1 &"
     run -0 drill
     assert_json .loaded '["dump"]'
@@ -170,6 +172,18 @@ is_gone() {
     describe '.drill = $sh | .drill_sandbox = false' 'cat >$W/log'
     drill
     assert_log rows
+}
+
+@test "a host that refuses the sandbox, or the change of user in it, is named as the reason, and the dump is not blamed" {
+    describe '.drill = $sh' true
+    install -D /dev/stdin bin/bwrap <<<$'#!/bin/sh\necho "bwrap: no namespaces here" >&2; exit 1'
+    PATH=$W/bin:$PATH run -0 drill
+    assert_json '.not_loaded[].reason' "this host can't isolate a scratch server: bwrap: no namespaces here"
+
+    need_sandbox
+    ((EUID == 0)) || return 0
+    run -0 setpriv --bounding-set -setgid timeout 120 cx-restore drill --quiet --repo repo --name shop --no-start
+    assert_json '.not_loaded[].reason | test("isolate a scratch server: setpriv")' true
 }
 
 # bats test_tags=ci

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/namespaces.h"
 #include "base/proc.h"
 #include "group.h"
 #include "landlock.h"
@@ -11,28 +12,44 @@
 
 enum { TIMEOUT_MS = 10000, OUTPUT_MAX = 64 * 1024 };
 
-/* Whether a sandbox with the same parts as an agent's can be made. *why: the first line of what bwrap said. */
+/* Adds the words that run a command in a sandbox with the same parts as an agent's. Root enters from outside, as `start` does. */
+static bool add_entry(const agent_order *order, const agent_view *view, cx_namespaces *namespaces,
+                      cx_list *argv, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list words = {0};
+
+    if (owner_number(order->folder) < 0) {
+        sandbox_words(view, order, argv);
+        cx_list_add(argv, "--");
+        return true;
+    }
+    sandbox_words(view, order, &words);
+    if (!cx_namespaces_open(&words, TIMEOUT_MS, namespaces, err))
+        return false;
+    cx_namespaces_add_entry(namespaces, false, argv);
+    return true;
+}
+
+/* Whether such a sandbox can be made. *why: the first line of what bwrap said. */
 static bool try_sandbox(char **why, cx_err *err)
 {
     CX_AUTO(view_free) agent_view view = {0};
-    CX_AUTO(cx_list_free) cx_list words = {0};
-    CX_AUTO(cx_free) const char **argv = NULL;
+    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(cx_namespaces_close) cx_namespaces namespaces = {0};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     agent_order order = {.program = "/usr/bin/true", .folder = "/tmp", .tmp_bytes = 4096};
     const char *text;
 
     if (!view_make(&order, &view, err))
         return false;
-    sandbox_words(&view, &order, &words);
-    cx_list_add(&words, order.program);
-    argv = cx_alloc(words.count + 1, sizeof *argv);
-    memcpy(argv, words.items, words.count * sizeof *argv);
-    if (!cx_proc_run(
-            &(cx_proc_spec){.argv = argv, .timeout_ms = TIMEOUT_MS, .output_max = OUTPUT_MAX},
-            &result, err)) {
-        *why = cx_strdup(err->message);
-        return err->code != CX_INTERRUPTED;
-    }
+    if (!add_entry(&order, &view, &namespaces, &argv, err))
+        return err->code == CX_TIMEOUT;
+    cx_list_add(&argv, order.program);
+    if (!cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+                                     .timeout_ms = TIMEOUT_MS,
+                                     .output_max = OUTPUT_MAX},
+                     &result, err))
+        return false;
     if (result.status == 0 || result.timed_out) /* a slow host is no reason to do without */
         return true;
     text = result.errors.size > 0 ? (const char *)result.errors.data : "bwrap failed";

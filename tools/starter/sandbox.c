@@ -60,10 +60,7 @@ void sandbox_words(const agent_view *view, const agent_order *order, cx_list *wo
 {
     CX_AUTO(cx_free) char *tmp_size = cx_format("%lld", (long long)order->tmp_bytes);
 
-    ADD("bwrap", "--die-with-parent", "--unshare-pid", "--unshare-ipc");
-    if (geteuid() == 0) /* the last step gives these up, with root itself */
-        ADD("--cap-drop", "ALL", "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID", "--cap-add",
-            "CAP_SYS_RESOURCE");
+    ADD("bwrap", "--die-with-parent", "--unshare-pid", "--unshare-ipc", "--cap-drop", "ALL");
     for (size_t i = 0; i < view->count; i++) {
         const char *path = view->items[i].path;
 
@@ -89,5 +86,5 @@ void sandbox_words(const agent_view *view, const agent_order *order, cx_list *wo
         if (view->items[i].kind == VIEW_DEV ||
             (view->items[i].kind == VIEW_HIDE && is_folder(view->items[i].path)))
             ADD("--remount-ro", view->items[i].path);
-    ADD("--remount-ro", "/", "--");
+    ADD("--remount-ro", "/");
 }

@@ -1,17 +1,26 @@
 /* start: prepare the environment of an agent; started by cx-node. */
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/pidfd.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/namespaces.h"
+#include "base/proc.h"
 #include "group.h"
 #include "landlock.h"
 #include "owner.h"
 #include "starter.h"
 
-enum { SIGNALS_VERSION = 6 }; /* of Landlock */
+enum {
+    SIGNALS_VERSION = 6, /* of Landlock */
+    SANDBOX_MS = 60000,
+    SIGNAL_STATUS = 128,
+};
 
 /* The kernel ends an agent before the node when the host runs out of memory. */
 static void raise_oom_score(void)
@@ -62,6 +71,7 @@ static bool enter_sandbox(const agent_order *order, const agent_view *view, cx_e
     if (fd != SELF_FD)
         close(fd);
     sandbox_words(view, order, &words);
+    cx_list_add(&words, "--");
     cx_list_add(&words, self);
     cx_list_add(&words, starter_enter.name);
     argv = cx_alloc(words.count + 1, sizeof *argv);
@@ -69,6 +79,38 @@ static bool enter_sandbox(const agent_order *order, const agent_view *view, cx_e
     signal(SIGPIPE, SIG_DFL);
     execvp(argv[0], argv);
     return cx_fail_errno(err, "start %s", argv[0]);
+}
+
+/* Enters the sandbox from outside, where root can still change its user. A child becomes the agent. This process waits for it, and
+ * exits as bwrap would. Returns only after a failure, in either process. */
+static bool join_sandbox(agent_order *order, const agent_view *view, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list words = {0};
+    CX_AUTO(cx_namespaces_close) cx_namespaces namespaces = {0};
+    CX_AUTO(cx_fd_close) int placeholder_fd = -1;
+    pid_t agent;
+    int status = 0;
+
+    if (!cx_proc_end_with_parent(getppid(), SIGKILL))
+        return cx_fail(err, CX_UNAVAILABLE, "the process that started this agent has ended");
+    sandbox_words(view, order, &words);
+    if (!cx_namespaces_open(&words, SANDBOX_MS, &namespaces, err))
+        return false;
+    placeholder_fd = pidfd_open(namespaces.placeholder, 0);
+    if (placeholder_fd < 0 || setns(placeholder_fd, CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWIPC) < 0)
+        return cx_fail_errno(err, "enter the sandbox");
+    agent = fork();
+    if (agent < 0)
+        return cx_fail_errno(err, "start a process in the sandbox");
+    if (agent == 0) {
+        namespaces = (cx_namespaces){0}; /* they are the parent's */
+        return enter_agent(order, NULL, err);
+    }
+    close(STATUS_FD);
+    while (waitpid(agent, &status, 0) < 0 && errno == EINTR)
+        continue;
+    cx_namespaces_close(&namespaces);
+    _exit(WIFEXITED(status) ? WEXITSTATUS(status) : SIGNAL_STATUS + WTERMSIG(status));
 }
 
 static bool start_agent(agent_order *order, agent_view *view, cx_err *err)
@@ -87,9 +129,10 @@ static bool start_agent(agent_order *order, agent_view *view, cx_err *err)
         user = -1;
     if (!order_keep(order, user, describe_limits(order, user, &groups), err))
         return false;
+    if (order->has_namespaces && user >= 0)
+        return owner_map(order, view, (uid_t)user, err) && join_sandbox(order, view, err);
     if (order->has_namespaces)
-        return (user < 0 || owner_map(order, view, (uid_t)user, err)) &&
-               enter_sandbox(order, view, err);
+        return enter_sandbox(order, view, err);
     return (user < 0 || owner_give(order->folder, (uid_t)user, err)) &&
            enter_agent(order, view, err);
 }

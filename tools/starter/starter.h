@@ -15,5 +15,5 @@ extern const cx_command starter_share;
 bool enter_agent(agent_order *order, const agent_view *view, cx_err *err);
 /* What `check` prints. New reference. */
 json_t *host_abilities(void);
-/* The command that runs what follows it with namespaces of its own, which show the view. */
+/* Adds bwrap and its options for namespaces that show the view, without `--` and a command. */
 void sandbox_words(const agent_view *view, const agent_order *order, cx_list *words);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/namespaces.h"
 #include "base/proc.h"
 #include "drill.h"
 #include "restore/apart.h"
@@ -95,8 +96,6 @@ static void add_sandbox(const json_t *words, const char *tmp, cx_list *argv)
 
     ADD("bwrap", "--die-with-parent", "--new-session", "--unshare-pid", "--unshare-ipc",
         "--unshare-net", "--clearenv");
-    if (geteuid() == 0)
-        ADD("--cap-drop", "ALL", "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID");
     ADD("--perms", "0755", "--dir", "/var", "--perms", "0755", "--dir", "/opt");
     for (size_t i = 0; i < CX_COUNT(system_folders); i++)
         ADD("--ro-bind-try", system_folders[i], system_folders[i]);
@@ -108,17 +107,42 @@ static void add_sandbox(const json_t *words, const char *tmp, cx_list *argv)
 
         show_file(value != NULL ? value + 1 : text, argv);
     }
-    /* With a first process that ends with the command, bwrap returns only when all processes are gone. */
-    ADD("--as-pid-1", "--", "/bin/sh", "-c", "\"$@\"; exit", "drill", "/usr/bin/env",
-        "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG=C.UTF-8");
 }
 
-/* Tries the sandbox without the command: a container may forbid namespaces, which is no fault of the dump. */
-static bool try_sandbox(const cx_list *argv, cx_err *err)
+/* Adds the words that run a command in the sandbox with only these variables. Root enters from outside if the command begins by
+ * changing its user. */
+static bool enter_sandbox(const cx_list *sandbox, const cx_user *user, const cx_list *env,
+                          cx_namespaces *namespaces, cx_list *argv, cx_err *err)
+{
+    if (user->uid != geteuid()) {
+        if (!cx_namespaces_open(sandbox, PROBE_MS, namespaces, err))
+            return false;
+        cx_namespaces_add_entry(namespaces, true, argv);
+    } else {
+        add_words(argv, (const char *const *)sandbox->items);
+        /* With a first process that ends with the command, bwrap returns only when all processes are gone. */
+        ADD("--cap-drop", "ALL", "--as-pid-1", "--", "/bin/sh", "-c", "\"$@\"; exit", "drill");
+    }
+    ADD("/usr/bin/env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        "LANG=C.UTF-8");
+    for (size_t i = 0; i < env->count; i++)
+        if (strchr(env->items[i], '=') != NULL)
+            cx_list_add(argv, env->items[i]);
+    ADD("HOME=/tmp/work");
+    return true;
+}
+
+/* Tries all that comes before the command: a host may forbid namespaces or a change of user, which is no fault of the dump. */
+static bool try_sandbox(const cx_list *entry, const cx_user *user, cx_err *err)
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_list_free) cx_list argv = {0};
 
-    return cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv->items,
+    add_words(&argv, (const char *const *)entry->items);
+    if (user->uid != geteuid())
+        cx_become_user_by_command(user, &argv);
+    cx_list_add(&argv, "/bin/true");
+    return cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
                                        .timeout_ms = PROBE_MS,
                                        .output_max = ERRORS_MAX},
                        &result, err) &&
@@ -190,6 +214,8 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
     CX_AUTO(cx_fd_close) int fd = -1;
+    CX_AUTO(cx_namespaces_close)
+    cx_namespaces namespaces = {0}; /* they end before tmp is removed */
 
     cx_list_take(&env, cx_format("CX_STREAM=%s", dump->name));
     restore_pass_search_path(dump->uses_search_path, &env);
@@ -198,12 +224,11 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
         (!is_sandboxed && !drill_open_scratch(dump->scratch, user, err)))
         return DRILL_FAILED;
     if (is_sandboxed) {
-        add_sandbox(words, tmp.path, &argv);
-        for (size_t i = 0; i < env.count; i++)
-            if (strchr(env.items[i], '=') != NULL)
-                cx_list_add(&argv, env.items[i]);
-        cx_list_add(&argv, "HOME=/tmp/work");
-        if (!try_sandbox(&argv, err)) {
+        CX_AUTO(cx_list_free) cx_list sandbox = {0};
+
+        add_sandbox(words, tmp.path, &sandbox);
+        if (!enter_sandbox(&sandbox, user, &env, &namespaces, &argv, err) ||
+            !try_sandbox(&argv, user, err)) {
             cx_wrap(err, "this host can't isolate a scratch server");
             return DRILL_NOT_TRIED;
         }
