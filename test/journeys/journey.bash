@@ -8,7 +8,7 @@
 #
 # node-N has the address 10.0.0.N, and its files are below $MACHINES/node-N. The machines reach one another and nothing else.
 # `base-disk` says what is installed on them. From machines.bash come `on NAME CMD…` (as root), `outside CMD…` and `power_off NAME`.
-# $CX_DEBIAN chooses the system: trixie (the default) or bookworm. With $CX_RUST_TOOLS=true, trixie has Rust's coreutils and sudo-rs.
+# $CX_DEBIAN chooses the system: trixie (the default) or bookworm.
 # shellcheck shell=bash
 
 load ../bats/common
@@ -37,14 +37,11 @@ why_no_machines() {
 # Skips the file where machines can't run.
 begin_journey() {
     local reason log=$BATS_FILE_TMPDIR/prepare.log
-    export BATS_NO_PARALLELIZE_WITHIN_FILE=true BASE_DISK PACKAGE RUST_DISK=""
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true BASE_DISK PACKAGE
     reason=$(why_no_machines)
     [[ -z $reason ]] || skip "$reason"
     need debootstrap
     BASE_DISK=$("$CX_ROOT/test/journeys/base-disk" "${CX_DEBIAN:-trixie}" 2>"$log") || fail "$(tail -n 20 "$log")"
-    if [[ ${CX_RUST_TOOLS-} == true ]]; then
-        RUST_DISK=$("$CX_ROOT/test/journeys/base-disk" trixie rust 2>"$log") || fail "$(tail -n 20 "$log")"
-    fi
     PACKAGE=$("$CX_ROOT/test/journeys/package" 2>"$log") || fail "$(tail -n 20 "$log")"
     start_network
     # shellcheck disable=SC2046 # a list of names
@@ -82,23 +79,13 @@ new_machines() {
     local name is_empty=false
     if [[ $1 == --empty ]]; then is_empty=true && shift; fi
     for name; do
-        overlay_disk "$name" "${RUST_DISK:+$RUST_DISK/layer:}$BASE_DISK"
+        overlay_disk "$name" "$BASE_DISK"
         install -m 644 "$PACKAGE" "$MACHINES/$name/home/ops/cx_new.deb"
         boot_machine "$name" "10.0.0.${name##*-}"
     done
     for name; do
         wait_until 60 is_up "$name"
         $is_empty || on "$name" dpkg --install /home/ops/cx_new.deb >&2
-        [[ -z ${RUST_DISK-} ]] || assert_rust_tools "$name"
-    done
-}
-
-# assert_rust_tools NAME: the user, sudo and a unit find Rust's programs, and no other of that name anywhere in their PATH.
-assert_rust_tools() {
-    local way
-    for way in "" sudo "sudo systemd-run --quiet --pipe"; do
-        assert_equal "$(as_user "$1" "$way bash -c 'type -aP cp install timeout sudo | xargs readlink -f | uniq'")" \
-            $'/usr/bin/coreutils\n/usr/lib/cargo/bin/sudo'
     done
 }
 

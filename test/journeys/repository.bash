@@ -1,4 +1,4 @@
-# A repository of apt outside the machines, for the journeys of patching.
+# A repository of apt outside the machines, for the journeys of patching and for the stand-in for Ubuntu.
 # shellcheck shell=bash
 
 start_repository() { # MACHINE…
@@ -12,16 +12,21 @@ start_repository() { # MACHINE…
 
 # publish PACKAGE VERSION [START [POSTINST [FIELD…]]]: START is the program that runs before the shop starts. No package restarts the shop.
 publish() {
-    local tree=$BATS_FILE_TMPDIR/$1-$2 file
+    local tree=$BATS_FILE_TMPDIR/$1-$2
     install -D -m 644 /dev/stdin "$tree/etc/$1.conf" <<<"version $2"
     install -D /dev/stdin "$tree/usr/lib/$1/start" <<<$'#!/bin/sh\n'"${3-}"
     install -D /dev/stdin "$tree/DEBIAN/postinst" <<<$'#!/bin/sh\n'"${4-}"
     echo "/etc/$1.conf" >"$tree/DEBIAN/conffiles"
     printf '%s\n' "Package: $1" "Version: $2" "Architecture: all" "Maintainer: ops" "Description: $1" "${@:5}" >"$tree/DEBIAN/control"
     dpkg-deb -b "$tree" "$REPOSITORY" >&2
+    index_repository
+}
+
+index_repository() {
+    local file
     for file in "$REPOSITORY"/*.deb; do
         dpkg-deb -f "$file"
-        printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "${file##*/}" "$(stat -c %s "$file")" "$(sha256sum <"$file" | cut -c-64)"
+        printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "${file##*/}" "$(stat -Lc %s "$file")" "$(sha256sum <"$file" | cut -c-64)"
     done >"$REPOSITORY/new"
     mv "$REPOSITORY/new" "$REPOSITORY/Packages"
 }

@@ -21,6 +21,7 @@
 # shellcheck disable=SC2016 # scripts for the machines
 
 load ../journeys/journey
+load ../journeys/repository
 load ../journeys/terminal
 
 # ---- machines
@@ -95,6 +96,26 @@ begin_servers() {
     new_visitor
 }
 
+# offer_mysql: after begin_servers, and before the first machine of the image `ubuntu`, whose apt asks this repository.
+offer_mysql() {
+    need_mysql_package
+    start_repository
+    ln -s "$MYSQL_PACKAGE" "$REPOSITORY"
+    index_repository
+}
+
+# assert_like_ubuntu NAME: the user, sudo and a unit find Rust's programs, and the rest of that image is at work.
+assert_like_ubuntu() {
+    local way
+    for way in "" sudo "sudo systemd-run --quiet --pipe"; do
+        assert_equal "$(as_user "$1" "$way bash -c 'type -aP install sort sudo | xargs readlink -f | uniq'")" \
+            $'/usr/bin/coreutils\n/usr/lib/cargo/bin/sudo'
+    done
+    assert_equal "$(on "$1" systemctl is-active ssh.socket snapd.socket systemd-resolved | xargs)" "active active active"
+    on "$1" grep -qx ID=ubuntu /etc/os-release
+    on "$1" bwrap --cap-add ALL --dev-bind / / -- grep -qx 'CapEff:.0*' /proc/self/status
+}
+
 # ---- the old server
 
 # run_part NAME PART COMMAND…: on that machine. logind serves only the machine's own control groups.
@@ -104,7 +125,7 @@ run_part() {
         bash -c 'echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs && exec bash "$0" "$@"' "/run/parts/$2" "${@:3}" </dev/null
 }
 
-# build_parts [SUITE]
+# build_parts [SUITE [IMAGE]]
 build_parts() {
     local part log=$BATS_FILE_TMPDIR/build.log
     new_bare_machine node-1 ops "$@"
@@ -114,7 +135,7 @@ build_parts() {
     echo 10.0.0.1 own.example.org >>"$MACHINES/node-1/etc/hosts"
 }
 
-# build_server [SUITE]: of one part. Notes what a visit shows.
+# build_server [SUITE [IMAGE]]: of one part. Notes what a visit shows.
 build_server() {
     build_parts "$@"
     run_part node-9 "$PARTS" visit 10.0.0.1 >"$BATS_FILE_TMPDIR/visit"

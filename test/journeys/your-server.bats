@@ -1,23 +1,40 @@
 #!/usr/bin/env bats
 # doc/your-server.md, typed in a terminal of 80 columns on the server of parts/shop. It moves to node-2, and comes back on node-3.
+# The stage `ubuntu` runs it again with $CX_SERVER=wordpress, and with $CX_IMAGE=ubuntu for all three machines.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash and terminal.bash
 # bats file_tags=long
 
 load servers
 page=doc/your-server.md
-export PARTS=shop
+export PARTS=${CX_SERVER:-shop}
+
+# What the reader has in place of the page's examples. The database has the name of the part.
+case $PARTS in
+    shop)
+        site=/etc/nginx/sites-available/blog.example.org application=/opt/shop last_name=shop.example.org service=nginx
+        client=(runuser -u shop -- psql -X -d shop -c) table=cards column=card
+        deploy='mkdir added; install /bin/false added/answer; ln -sfT added current'
+        ;;
+    wordpress)
+        site=/etc/apache2/sites-available/blog.conf application=/var/lib/wordpress/wp-content last_name=blog.example.org service=mysql
+        client=(mysql wordpress -e) table=wp_posts column=post_title
+        deploy='mkdir added mu-plugins; echo "<?php broken();" >mu-plugins/broken.php; echo "another photo" >uploads/2026/photo.txt'
+        ;;
+esac
+as_reader="s,/etc/nginx/sites-available/blog.example.org,$site,; s,/opt/shop,$application,; s/--database shop/--database $PARTS/"
 
 setup_file() {
     begin_servers
     start_hook
-    build_server
+    if [[ ${CX_IMAGE-} == ubuntu ]]; then offer_mysql; fi
+    build_server "" "${CX_IMAGE-}"
     install_cx node-1
     put_off_timers node-1
 }
 
 # begin_block NAME HEADING [NUMBER [SED]]: the status may warn of the CPUs, which the machines share with other tests.
 begin_block() {
-    enter "$1" "set -e; $(block "$page" "$2" "${3:-1}" | sed -e "${4-}" -e 's/caxton status$/& || [ $? = 1 ]/')"
+    enter "$1" "set -e; $(block "$page" "$2" "${3:-1}" | sed -e "$as_reader" -e "${4-}" -e 's/caxton status$/& || [ $? = 1 ]/')"
 }
 
 # end_block NAME: the screen has fitted, and was never silent for long.
@@ -33,13 +50,14 @@ type_block() { # NAME HEADING [NUMBER [SED]]
 }
 
 take_bare_server() { # NAME
-    new_bare_machine "$1" ops
+    new_bare_machine "$1" ops "" "${CX_IMAGE-}"
     install_cx "$1"
     as_user "$1" 'cat >recovery-kit.age' <"$BATS_FILE_TMPDIR/kit"
 }
 
-assert_shop_serves() { # ADDRESS
-    assert_equal "$(run_part node-9 shop visit "$1")" "$(<"$BATS_FILE_TMPDIR/visit")"
+assert_site_serves() { # ADDRESS
+    assert_equal "$(run_part node-9 "$PARTS" visit "$1")" "$(<"$BATS_FILE_TMPDIR/visit")"
+    if [[ ${CX_IMAGE-} == ubuntu ]]; then assert_like_ubuntu "node-${1##*.}"; fi
 }
 
 is_recoverable() { # NAME
@@ -70,6 +88,7 @@ assert_no_notice() {
     assert_output --regexp 'go on if you close this terminal.*this server is recoverable.*backup safety --accept'
     grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
     assert_only_loopback node-1
+    refute_output --regexp 'not loaded|isolate'
     on node-1 rm /srv/film
     type_block node-1 "Is all well"
     assert_output --partial "This risk is accepted"
@@ -80,7 +99,7 @@ assert_no_notice() {
 @test "your server: after an outage, the status is well as soon as a backup by hand has ended" {
     on node-9 chmod 0 /home/backups/caxton
     run ! on node-1 systemctl start cx-backup cx-backup-services
-    wait_until 60 as_user node-1 'sudo caxton status --json | jq -e "any(.checks[]; .name == \"nginx.backup_age\" and .status != \"ok\")"'
+    wait_until 60 as_user node-1 'sudo caxton status --json | jq -e "any(.checks[]; .name == \"'"$service"'.backup_age\" and .status != \"ok\")"'
     on node-9 chmod 700 /home/backups/caxton
 
     run as_user node-1 'sudo caxton backup now >/dev/null 2>&1; sudo caxton status --json'
@@ -89,7 +108,7 @@ assert_no_notice() {
 }
 
 @test "your server: a change is shown, and a file and a database come back" {
-    local site=/etc/nginx/sites-available/blog.example.org before
+    local before
     before=$(date -u +%FT%TZ) # this server had no yesterday
     on node-1 sh -c "echo '# edited' >>$site; useradd guest"
     type_block node-1 "What has changed" 1 "s/yesterday/$before/"
@@ -97,21 +116,21 @@ assert_no_notice() {
 
     type_block node-1 "Get something back" 1 "s/yesterday/$before/"
     run ! on node-1 grep edited "$site"
-    on node-1 runuser -u shop -- psql -X -d shop -c 'DROP TABLE cards'
+    on node-1 "${client[@]}" "DROP TABLE $table"
     type_block node-1 "Get something back" 2
-    assert_shop_serves 10.0.0.1
+    assert_site_serves 10.0.0.1
 }
 
 @test "your server: a deploy is undone" {
     local before
     before=$(date -u +%FT%TZ)
-    on node-1 sh -c 'cd /opt/shop; mkdir 1.4; install /bin/false 1.4/answer; ln -sfT 1.4 current'
-    on node-1 runuser -u shop -- psql -X -d shop -c 'ALTER TABLE cards RENAME card TO number'
+    on node-1 sh -c "cd $application; $deploy"
+    on node-1 "${client[@]}" "ALTER TABLE $table RENAME COLUMN $column TO renamed"
     begin_block node-1 "Undo a deploy" 1 "s/yesterday 14:00/$before/"
     reply "[y/N]" y
     end_block node-1
-    assert_shop_serves 10.0.0.1
-    on node-1 test ! -e /opt/shop/1.4
+    assert_site_serves 10.0.0.1
+    on node-1 test ! -e "$application/added"
 }
 
 @test "your server: a lost kit is replaced" {
@@ -131,15 +150,15 @@ assert_no_notice() {
     begin_block node-1 "Move to another server" 2
     reply "[y/N]" y
     end_block node-1
-    assert_output --regexp 'stay behind.*\.cx-restore\.old-.*the database shop\.old-'
+    assert_output --regexp "stay behind.*\.cx-restore\.old-.*the database $PARTS.old."
     code=$(grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output")
 
     begin_block node-2 "Move to another server" 3 "s/CODE/$code/"
     reply "passphrase of the kit:" 'another horse'
     end_block node-2
 
-    assert_output --regexp 'Now point these names at 10.0.0.2:.*shop.example.org$'
-    assert_shop_serves 10.0.0.2
+    assert_output --regexp "Now point these names at 10.0.0.2:.*$last_name\$"
+    assert_site_serves 10.0.0.2
     assert_only_loopback node-2
     power_off node-1
     wait_until 300 is_recoverable node-2
@@ -161,7 +180,7 @@ EOF
     reply "[y/N]" y
     end_block node-3
 
-    assert_shop_serves 10.0.0.3
+    assert_site_serves 10.0.0.3
     assert_only_loopback node-3
     assert_output --regexp 'This host is node-1 again.*What is left to you.*at.*10.0.0.3.*DNS'
     refute_output --regexp 'Done|skipped|no backup of the node'
