@@ -66,7 +66,8 @@ static bool read_inventory(cx_kit_content *kit, cx_err *err)
     if (!json_is_object(kit->inventory))
         return cx_fail(err, CX_CORRUPT, "the kit's " CX_KIT_INVENTORY " is not a JSON object");
     if (cx_json_int_or_zero(kit->inventory, "format") > CX_KIT_FORMAT)
-        return cx_fail(err, CX_INVALID, "a later release has made the kit: upgrade cx");
+        return cx_fail(err, CX_INVALID, "a later release has made the kit: upgrade cx") ||
+               cx_hint(err, "its package: age -d KIT | tar -xv start-here");
     json_array_foreach (json_object_get(kit->inventory, "files"), at, listed) {
         const char *path = cx_json_text_or_empty(listed, "path");
         uint8_t expected[CX_SHA256_SIZE], found[CX_SHA256_SIZE];

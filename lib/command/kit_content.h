@@ -7,7 +7,10 @@
  * {NODE_ID: API address}; 0.3.0 wrote none.
  *
  * In both, "backup_format" is the newest format of backups that the kit restores without cx; 1 where it is missing. With 2
- * the kit has the script restore-by-hand. Earlier releases ignore both, so they still open the kit. */
+ * the kit has the script restore-by-hand. Earlier releases ignore both, so they still open the kit.
+ *
+ * They also ignore "cx", which describes the maker: {"version", "has_package", "reason" if it has none, "formats" as in
+ * base/formats.h}, and start-here/ with recover.txt and the package cx.deb. 0.6.0 wrote neither. */
 #pragma once
 
 #include <sys/types.h>

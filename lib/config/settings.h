@@ -58,9 +58,9 @@ bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const jso
 enum { CX_SETTINGS_RECOVERY_MAX = 10 }; /* half of the recipients that a backup can have */
 
 /* "recovery" of the version in force, one entry for each recovery identity, the newest last:
- * [{"recipient":"age1…","made_at","ca","destinations","storage_keys","backup_format"?}]. The other fields describe the newest
+ * [{"recipient":"age1…","made_at","ca","destinations","storage_keys","backup_format"?,"cx"?}]. The other fields describe the newest
  * kit with that identity: "ca" is the SHA-256 of the signing CA's certificate (DER) in lower-case hex, "destinations" is as
- * below, "storage_keys" has a digest of each access key id, and "backup_format" is that of its kit.json.
+ * below, "storage_keys" has a digest of each access key id, and "backup_format" and "cx" are those of its kit.json.
  * Empty if there is no kit for the cluster. New reference. */
 json_t *cx_settings_recovery(const cx_config *config);
 /* The canonical text of a policy's `dest`: without credentials_file and host keys, as cx_dest_name gives it. Caller owns. */

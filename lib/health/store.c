@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/formats.h"
 #include "base/io.h"
 #include "base/time.h"
 
@@ -26,6 +27,7 @@ static const char *const migrations[] = {
     "CREATE TABLE silence (id TEXT PRIMARY KEY, ends_ms INTEGER NOT NULL,"
     " updated_ms INTEGER NOT NULL, document TEXT NOT NULL);",
 };
+_Static_assert(CX_COUNT(migrations) == CX_FORMAT_HEALTH_DB, "base/formats.h");
 
 struct cx_health_store {
     cx_db *db;

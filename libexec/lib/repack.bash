@@ -1,4 +1,4 @@
-# repack.bash: makes a Debian package of the files of an installed one; sourced by recover/packages.bash and earlier-packages.bash.
+# repack.bash: makes a Debian package of the files of an installed one; sourced by recover/packages.bash, earlier-packages.bash and kit-start.
 # shellcheck shell=bash disable=SC2016 # dpkg has its own variables
 
 # write_package_control NAME TREE QUERY: adds what `dpkg-deb --build` needs to the package's files in TREE. QUERY is dpkg-query, or a

@@ -19,6 +19,8 @@
 #define SERVICE(content, note)                                                 \
     "{'services':{'services':[{'service':'shop','outline':{'backup':{" content \
     "}},'backup':{" note "}}]}}"
+#define KIT_CX(has_package, formats) \
+    FACTS("'kit':{'cx':{'has_package':" has_package ",'formats':{" formats "}}}")
 #define PATHS   "'paths':['/srv']"
 #define STREAMS "'streams':{'dump':{}}"
 
@@ -107,6 +109,11 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
         {COPY("'format':2"), FACTS("'kit':{'backup_format':2}"), "[]", NULL},
         {COPY("'format':2"), "{}", "[]", NULL},
         {"{}", FACTS("'kit':{'backup_format':1}"), "[]", NULL},
+        {KIT_CX("true", "'queues.db':3"), FACTS("'formats':{'queues.db':4}"), "['old_kit']", NULL},
+        {KIT_CX("true", "'queues.db':3"), FACTS("'formats':{'queues.db':3,'new.db':1}"), "[]",
+         NULL},
+        {KIT_CX("true", "'settings':2"), FACTS("'formats':{'settings':1}"), "[]", NULL},
+        {KIT_CX("false", "'queues.db':3"), FACTS("'formats':{'queues.db':4}"), "[]", NULL},
         {FACTS("'storage_error':'sftp://s (refused)'"), "{}", "['records']", NULL},
         {FACTS("'unstored':'the newest settings'"), "{}", "['records']", NULL},
         {FACTS("'pending':['service shop']"), "{}", "['recovering']", NULL},
@@ -152,6 +159,32 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
             (!is_ok && !json_equal(json_object_get(check, "parts"), parts)) ||
             strcmp(flag, rows[i].flag != NULL ? rows[i].flag : "") != 0 ||
             (cx_json_int_or_zero(check, "value") > 0) != (!is_ok && rows[i].flag == NULL))
+            fail_msg("row %zu: %s", i, cx_json_line(check));
+    }
+}
+
+static void only_the_kit_of_an_earlier_cx_gets_a_note(void **state)
+{
+    static const struct {
+        const char *change;
+        bool has_note;
+    } rows[] = {
+        {"{}", false}, /* a node of 0.6.0 */
+        {FACTS("'formats':{}"), true},
+        {FACTS("'formats':{},'kit':{'cx':{'version':'0.1.9'}}"), true},
+        {FACTS("'formats':{},'kit':{'cx':{'version':'0.2.0'}}"), false},
+        {FACTS("'formats':{},'kit':{'cx':{'version':'0.10.0'}}"), false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free) json_t *document = parse(healthy), *change = parse(rows[i].change);
+        CX_AUTO(cx_json_free) json_t *check = NULL;
+
+        json_object_update_recursive(document, change);
+        check = judge(document);
+        if (!cx_json_has_text(check, "status", "ok") ||
+            json_is_string(json_object_get(check, "older_kit")) != rows[i].has_note)
             fail_msg("row %zu: %s", i, cx_json_line(check));
     }
 }
@@ -213,6 +246,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_has_failed_for_a_day_pages),
         cmocka_unit_test(every_reason_is_named_and_only_a_host_without_one_is_ok),
+        cmocka_unit_test(only_the_kit_of_an_earlier_cx_gets_a_note),
         cmocka_unit_test(a_node_that_does_not_answer_is_unknown),
     };
 

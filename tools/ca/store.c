@@ -5,6 +5,7 @@
 
 #include <openssl/x509.h>
 
+#include "base/formats.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -73,6 +74,7 @@ static const char *const MIGRATIONS[] = {
     "ALTER TABLE issued ADD COLUMN token_id TEXT;"
     "UPDATE issued SET token_id = (SELECT id FROM tokens WHERE tokens.serial = issued.serial);",
 };
+_Static_assert(CX_COUNT(MIGRATIONS) == CX_FORMAT_CA_DB, "base/formats.h");
 
 static char *pem_of(X509 *cert)
 {

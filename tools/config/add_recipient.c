@@ -7,8 +7,10 @@
 #include "seal/age.h"
 #include "settings/publish.h"
 
+enum { DESCRIPTION_MAX = 8192 };
+
 struct recipient_options {
-    const char *ca;
+    const char *ca, *cx;
     cx_list destinations, storage_keys;
     int64_t backup_format;
     bool retire_old;
@@ -23,6 +25,8 @@ static const cx_option options[] = {
      "digest of an access key id in the kit"},
     {"backup-format", CX_INT(struct recipient_options, backup_format), "N", "1",
      "the newest format of backups that the kit restores without cx"},
+    {"cx", CX_TEXT(struct recipient_options, cx), "JSON", NULL,
+     "the cx that has made the kit, as in its kit.json"},
     {"retire-old", CX_FLAG(struct recipient_options, retire_old), NULL, NULL,
      "drop the other recipients"},
     {0},
@@ -33,7 +37,7 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
     const struct recipient_options *option = parsed;
     CX_AUTO(settings_survey_close) settings_survey survey = {0};
     CX_AUTO(settings_version_free) settings_version newest = {0};
-    CX_AUTO(cx_json_free) json_t *recovery = json_array();
+    CX_AUTO(cx_json_free) json_t *recovery = json_array(), *cx = NULL;
     cx_age_recipients added = {0};
     uint8_t digest[CX_SHA256_SIZE];
     json_t *entry;
@@ -45,6 +49,11 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--ca needs a SHA-256 fingerprint: 64 hex digits");
     if (option->backup_format < 1)
         return cx_fail(err, CX_USAGE, "--backup-format must be 1 or more");
+    if (option->cx != NULL &&
+        !cx_json_parse(cx_bytes_of(option->cx), DESCRIPTION_MAX, "--cx", &cx, err))
+        return false;
+    if (cx != NULL && !json_is_string(json_object_get(cx, "version")))
+        return cx_fail(err, CX_USAGE, "--cx needs an object with a version");
     if (!settings_survey_open(run, true, &survey, err) ||
         !settings_survey_ask(&survey, false, err) ||
         !settings_survey_fetch(&survey, survey.newest.id, &newest, err))
@@ -60,11 +69,11 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_TOO_LARGE, "the settings have %d recovery recipients already",
                        CX_SETTINGS_RECOVERY_MAX);
     json_array_append_new(recovery,
-                          json_pack("{s:s, s:o, s:s, s:o, s:o, s:I}", "recipient", recipient,
+                          json_pack("{s:s, s:o, s:s, s:o, s:o, s:I, s:O*}", "recipient", recipient,
                                     "made_at", cx_json_time(cx_wall_ms()), "ca", ca, "destinations",
                                     cx_json_texts(&option->destinations), "storage_keys",
                                     cx_json_texts(&option->storage_keys), "backup_format",
-                                    (json_int_t)option->backup_format));
+                                    (json_int_t)option->backup_format, "cx", cx));
     return settings_publish(run, &survey,
                             &(settings_change){.files = &newest.files,
                                                .message = "a new recovery kit",

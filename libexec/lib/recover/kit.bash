@@ -146,6 +146,23 @@ survey_storage() {
     done < <(jq -r '.unreachable[].reason' "$scratch/survey.json")
 }
 
+# say_older_cx: if this cx is older than the one that has made the kit, or the backups of $scratch/host.json.
+say_older_cx() {
+    local own of_kit newest way="install cx"
+    own=$(cx-config --version) own=${own##* }
+    newest=$({ echo "$own" && jq -r '.cx.version, .backups[]?.version | strings | select(test("^[0-9][0-9A-Za-z.+~-]*\\z"))' \
+        "$scratch"/{kit,host}.json; } | sort --version-sort | tail -n 1)
+    [[ $newest != "$own" ]] || return 0
+    of_kit=$(jq -r '.cx | select(.has_package).version' "$scratch/kit.json")
+    if [[ $of_kit == "$newest" ]]; then
+        way="install the kit's package (age -d $(printf %q "${option[kit]}") | tar -xv start-here; sudo apt install ./start-here/cx.deb)"
+    else
+        way+=" $newest or a newer one"
+        [[ ${0##*/} != move ]] || way+=", such as the package in a new kit of the old server"
+    fi
+    say "this is cx $own, but ${option[node_id]} had $newest, whose data and settings an older cx may not open. First $way"
+}
+
 # survey_present: prints the survey of the bucket as it is now, if it can be read.
 survey_present() {
     local repos

@@ -209,6 +209,7 @@ choose_backups() {
         return
     fi
     jq .backups "$scratch/host.json" >"$scratch/backups.json"
+    say_older_cx
     check_backups
 }
 

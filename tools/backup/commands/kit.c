@@ -72,6 +72,7 @@ struct kit {
     char *paths[ROOTS_MAX]; /* of the roots; owned */
     json_t *files;          /* the inventory */
     json_t *missing;
+    json_t *cx;         /* of kit.json */
     char *earlier_path; /* where the file that was at the output is kept; or NULL */
     cx_buffer stream;
     const char *ca_dir;
@@ -86,6 +87,7 @@ static void free_kit(struct kit *kit)
         cx_free(&kit->paths[i]);
     cx_json_free(&kit->files);
     cx_json_free(&kit->missing);
+    cx_json_free(&kit->cx);
     cx_free(&kit->earlier_path);
     cx_kit_wipe(&kit->stream);
     kit_cluster_free(&kit->cluster);
@@ -229,12 +231,37 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
     return true;
 }
 
-static bool add_made(struct kit *kit, const char *path, cx_bytes content, cx_err *err)
+static bool add_made(struct kit *kit, const char *path, mode_t mode, cx_bytes content, cx_err *err)
 {
     cx_tar_entry entry = {
-        .kind = CX_TAR_FILE, .path = path, .mode = 0600, .mtime_seconds = cx_wall_ms() / 1000};
+        .kind = CX_TAR_FILE, .path = path, .mode = mode, .mtime_seconds = cx_wall_ms() / 1000};
 
     return add_content(kit, &entry, content, err);
+}
+
+static bool add_all_made(struct kit *kit, const cx_kit_content *made, cx_err *err)
+{
+    for (size_t i = 0; i < made->count; i++) {
+        const cx_kit_file *file = &made->files[i];
+
+        if (!add_made(kit, file->path, file->mode, cx_buffer_bytes(&file->content), err))
+            return false;
+    }
+    return true;
+}
+
+static bool add_start(const cx_run *run, const cx_config *config, struct kit *kit, cx_err *err)
+{
+    CX_AUTO(cx_kit_content_free) cx_kit_content start = {0};
+
+    if (!kit_make_start(config->node_id, !cx_json_list_has(kit->missing, "ca"), &start, &kit->cx,
+                        err))
+        return false;
+    kit->cluster.cx = kit->cx;
+    if (!json_is_true(json_object_get(kit->cx, "has_package")))
+        cx_remark(run, "the kit has no package of cx: %s",
+                  cx_json_text_or_empty(kit->cx, "reason"));
+    return add_all_made(kit, &start, err);
 }
 
 static void put_cluster(const struct kit *kit, json_t *document)
@@ -255,6 +282,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
         kit->is_for_cluster ? cx_json_texts(&kit->cluster.repos) : NULL);
 
     json_object_set_new(inventory, "backup_format", json_integer(kit->backup_format));
+    json_object_set(inventory, "cx", kit->cx);
     if (kit->is_for_cluster)
         json_object_set_new(inventory, "members", record_list_members(config, NULL));
     put_cluster(kit, inventory);
@@ -262,7 +290,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
     CX_AUTO(cx_free) char *line = cx_json_line(inventory);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
 
-    return add_made(kit, CX_KIT_INVENTORY, cx_bytes_of(text), err);
+    return add_made(kit, CX_KIT_INVENTORY, 0600, cx_bytes_of(text), err);
 }
 
 /* Notes the kit for the check backup_age, which warns until a kit can open the backups. */
@@ -276,8 +304,9 @@ static bool write_note(const cx_config *config, const struct kit *kit, const cha
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_fd_close) int fd = -1;
     CX_AUTO(cx_json_free)
-    json_t *note = json_pack("{s:o, s:o, s:i}", "made_at", cx_json_time(cx_wall_ms()), "output",
-                             cx_json_text(output), "backup_format", kit->backup_format);
+    json_t *note =
+        json_pack("{s:o, s:o, s:i, s:O}", "made_at", cx_json_time(cx_wall_ms()), "output",
+                  cx_json_text(output), "backup_format", kit->backup_format, "cx", kit->cx);
     CX_AUTO(cx_free) char *line = NULL;
     CX_AUTO(cx_free) char *text = NULL;
 
@@ -400,14 +429,12 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
 {
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
     CX_AUTO(cx_kit_content_free) cx_kit_content opened = {0};
-    const cx_kit_content *secrets = &kit->cluster.secrets;
 
-    for (size_t i = 0; i < secrets->count; i++)
-        if (!add_made(kit, secrets->files[i].path, cx_buffer_bytes(&secrets->files[i].content),
-                      err))
-            return false;
-    if (!add_files(kit, option->output, err) || !add_inventory(kit, config, err))
+    if (!add_start(run, config, kit, err) || !add_all_made(kit, &kit->cluster.secrets, err) ||
+        !add_files(kit, option->output, err) || !add_inventory(kit, config, err))
         return false;
+    if (!run->table)
+        json_object_set(document, "cx", kit->cx);
     cx_tar_add_end(&kit->stream);
     if (!cx_age_seal_passphrase(passphrase, cx_buffer_bytes(&kit->stream), &sealed, err) ||
         !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
@@ -480,7 +507,9 @@ const cx_command backup_kit = {
         "The age identities, the CA's directory, the gossip key ring, configuration, policies, the "
         "keys of the backups, and a page and a script for restoring without cx, as a tar stream "
         "that age has "
-        "sealed with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. On the "
+        "sealed with the passphrase: age -d kit.age | tar -x. Its directory start-here has no "
+        "secret: a page with the commands of a recovery, and the package of this cx, if a package "
+        "has installed it. Keep the kit outside the cluster. On the "
         "CA's host, if that follows the settings, the kit is for the whole cluster: it also has "
         "the "
         "keys of the storage, and every host encrypts its backups for it, also hosts that join "

@@ -234,8 +234,10 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
     judge_script(run, &kit, document);
     json_object_update_missing(document, kit.inventory);
     json_object_del(document, "repos");
-    if (run->table)
+    if (run->table) {
         json_object_del(document, "files");
+        json_object_del(json_object_get(document, "cx"), "formats");
+    }
     return cx_emit(run, document, err);
 }
 

@@ -17,11 +17,17 @@ extern const cx_command backup_kit_open, backup_kit_signers;
  * Those of format 1 come from its policies. There may be none. */
 CX_MUST_CHECK bool kit_repos(const char *directory, cx_list *repos, cx_err *err);
 
+/* Adds start-here/recover.txt and start-here/cx.deb to the files, and sets *cx to that of kit.json. The keys matter more, so it
+ * fails only when it is interrupted; otherwise *cx says why there is no package. */
+CX_MUST_CHECK bool kit_make_start(const char *node_id, bool has_ca, cx_kit_content *files,
+                                  json_t **cx, cx_err *err);
+
 /* ---- the kit for the cluster */
 
 typedef struct kit_cluster {
     bool retires_old;  /* set by the caller, */
     int backup_format; /* like this */
+    const json_t *cx;  /* and this, which is borrowed */
     char *recipient;
     char *ca; /* fingerprint */
     cx_list destinations, repos;

@@ -143,6 +143,8 @@ static bool add_recipient(const cx_run *run, const kit_cluster *cluster, const c
         cx_list_take(&argv, cx_format("--destination=%s", cluster->destinations.items[i]));
     for (size_t i = 0; i < cluster->storage_keys.count; i++)
         cx_list_take(&argv, cx_format("--storage-key=%s", cluster->storage_keys.items[i]));
+    cx_list_add(&argv, "--cx");
+    cx_list_take(&argv, cx_json_line(cluster->cx));
     if (cluster->retires_old)
         cx_list_add(&argv, "--retire-old");
     return run_tool(run, &argv, certificate, err);

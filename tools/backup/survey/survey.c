@@ -344,6 +344,8 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
 
         if (manifest != NULL)
             json_object_set_new(entry, "format", json_integer(manifest->format));
+        if (opens)
+            json_object_set_new(entry, "version", cx_json_text(manifest->version));
         if (!opens)
             json_object_set_new(entry, "signer_refused", json_boolean(refusal != NOT_REFUSED));
         if (refusal == NOT_RECORDED || refusal == NOT_LISTED)

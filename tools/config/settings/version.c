@@ -4,12 +4,13 @@
 
 #include <sodium.h>
 
+#include "base/formats.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
 #include "pki/order.h"
 
-enum { FORMAT = 1, SALT_SIZE = crypto_auth_hmacsha256_KEYBYTES };
+enum { FORMAT = CX_FORMAT_SETTINGS, SALT_SIZE = crypto_auth_hmacsha256_KEYBYTES };
 
 /* Leaves room to count on, and is exact in every JSON parser. */
 static const int64_t count_max = (int64_t)1 << 52;

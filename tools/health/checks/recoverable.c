@@ -254,6 +254,46 @@ static void judge_services(struct inquiry *inquiry, const json_t *node)
 
 /* ---- the kit and the drill */
 
+/* A format that the kit does not name is of something new, which its cx leaves alone. */
+static void judge_kit_formats(struct inquiry *inquiry, const json_t *kit)
+{
+    const json_t *cx = json_object_get(kit, "cx");
+    const char *name;
+    json_t *readable;
+
+    if (!json_is_true(json_object_get(cx, "has_package")))
+        return;
+    json_object_foreach (json_object_get(cx, "formats"), name, readable)
+        if (cx_json_int_or_zero(json_object_get(inquiry->facts, "formats"), name) >
+            json_integer_value(readable))
+            add_reason(inquiry, "old_kit",
+                       cx_format("the recovery kit has cx %s, which can't open this host's %s: %s",
+                                 cx_json_text_or_empty(cx, "version"), name,
+                                 json_is_true(json_object_get(kit, "of_cluster"))
+                                     ? MAKE_KIT
+                                     : "`sudo caxton backup kit` makes a new kit"));
+}
+
+/* Returns the note that an earlier cx has made the kit, or NULL. A node of 0.6.0 has no `formats`, and does not say whose kit it is. */
+static json_t *describe_older_kit(const struct inquiry *inquiry)
+{
+    const json_t *kit = json_object_get(inquiry->facts, "kit"), *cx = json_object_get(kit, "cx");
+    const char *version = cx_json_text_or_empty(inquiry->node, "version");
+
+    if (!json_is_object(kit) || json_object_get(inquiry->facts, "formats") == NULL ||
+        json_object_get(inquiry->reasons, "old_kit") != NULL ||
+        strverscmp(cx_json_text_or_empty(cx, "version"), version) >= 0)
+        return NULL;
+    return json_sprintf(
+        "the recovery kit is from before the upgrade to cx %s%s. Make a new kit "
+        "on %s: `sudo caxton backup kit`",
+        version,
+        json_is_true(json_object_get(cx, "has_package")) ? "" : ", and has no package of cx",
+        json_is_true(json_object_get(kit, "of_cluster"))
+            ? "the CA's host"
+            : cx_json_text_or_empty(inquiry->node, "node_id"));
+}
+
 static void judge_kit(struct inquiry *inquiry)
 {
     const json_t *kit = json_object_get(inquiry->facts, "kit"), *destination;
@@ -273,6 +313,7 @@ static void judge_kit(struct inquiry *inquiry)
     if (json_is_false(json_object_get(kit, "has_storage_keys")))
         add_reason(inquiry, "old_kit",
                    cx_strdup("the recovery kit has earlier keys of the storage: " MAKE_KIT));
+    judge_kit_formats(inquiry, kit);
     if (unstored != NULL)
         add_reason(inquiry, "records",
                    cx_format("the storage lacks %s: `sudo caxton backup records`", unstored));
@@ -458,6 +499,7 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
     json_object_set_new(json_array_get(checks, at), "rest_of_host",
                         saves_rest(&inquiry, node->node));
     json_object_set_new(json_array_get(checks, at), "safety", choose_safety(&inquiry));
+    json_object_set_new(json_array_get(checks, at), "older_kit", describe_older_kit(&inquiry));
     if (json_array_size(unsafe) > 0 && json_object_get(reasons, "not_set_up") == NULL)
         json_object_set(json_array_get(checks, at), "unsafe", unsafe);
     if (message.size > 0)

@@ -324,6 +324,21 @@ static void add_kit_reminder(const char *path, cx_buffer *out)
     layout_paragraph(out, "Note", text, MESSAGE_LINES_MAX);
 }
 
+/* All hosts of a cluster share the kit, so the first note stands for all. */
+static void add_older_kit_note(const json_t *checks, cx_buffer *out)
+{
+    const json_t *check;
+    size_t at;
+
+    json_array_foreach (checks, at, check)
+        if (json_object_get(check, "older_kit") != NULL) {
+            cx_buffer_add_text(out, "\n");
+            layout_paragraph(out, "Note", cx_json_text_or_empty(check, "older_kit"),
+                             MESSAGE_LINES_MAX);
+            return;
+        }
+}
+
 /* The team may have chosen that, so this is only a note. */
 static void add_rest_note(const json_t *checks, cx_buffer *out)
 {
@@ -563,6 +578,7 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
     add_task_notes(facts->task_warnings, out);
     add_restore_note(facts->restore, out);
     add_old_copies_note(facts->old_copies, out);
+    add_older_kit_note(facts->checks, out);
     if (facts->kit_path != NULL)
         add_kit_reminder(facts->kit_path, out);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/formats.h"
 #include "base/io.h"
 #include "base/time.h"
 #include "config/settings.h"
@@ -52,19 +53,20 @@ static json_t *describe_kit(const cx_config *config, const json_t *newest, const
     CX_AUTO(cx_json_free) json_t *own = NULL;
 
     if (newest != NULL)
-        return json_pack("{s:b, s:s, s:[s], s:b, s:O*, s:I}", "of_cluster", true, "made_at",
+        return json_pack("{s:b, s:s, s:[s], s:b, s:O*, s:I, s:O*}", "of_cluster", true, "made_at",
                          cx_json_text_or_empty(newest, "made_at"), "recipients",
                          cx_json_text_or_empty(newest, "recipient"), "has_ca",
                          is_signing_ca(config, cx_json_text_or_empty(newest, "ca")),
                          "has_storage_keys", json_object_get(records, "kit_has_keys"),
-                         "backup_format", read_backup_format(newest));
+                         "backup_format", read_backup_format(newest), "cx",
+                         json_object_get(newest, "cx"));
     if (!cx_settings_opted_in(config))
         own = read_note(cx_config_data(config, ".cx-backup/kit.json"));
     return own == NULL ? NULL
-                       : json_pack("{s:b, s:s, s:O*, s:I}", "of_cluster", false, "made_at",
+                       : json_pack("{s:b, s:s, s:O*, s:I, s:O*}", "of_cluster", false, "made_at",
                                    cx_json_text_or_empty(own, "made_at"), "recipients",
                                    json_object_get(own, "recipients"), "backup_format",
-                                   read_backup_format(own));
+                                   read_backup_format(own), "cx", json_object_get(own, "cx"));
 }
 
 static json_t *list_destinations(const cx_config *config, const json_t *kit)
@@ -216,12 +218,13 @@ json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_not
     json_t *findings = list_findings(config, destinations, json_object_get(backup_note, "copies"));
 
     return json_pack(
-        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*, s:O*}", "destinations",
-        destinations, "findings", findings, "copies", json_object_get(backup_note, "copies"), "kit",
-        describe_kit(config, kit, records), "unstored",
-        kit != NULL ? find_unstored(config, records, findings) : NULL, "drill",
+        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*, s:O*, s:o}",
+        "destinations", destinations, "findings", findings, "copies",
+        json_object_get(backup_note, "copies"), "kit", describe_kit(config, kit, records),
+        "unstored", kit != NULL ? find_unstored(config, records, findings) : NULL, "drill",
         describe_drill(config), "has_identity", access(identity, F_OK) == 0 || errno != ENOENT,
         "pending", json_object_get(recovering, "pending"), "storage_error",
         kit != NULL ? find_storage_error(records) : NULL, "unsaved", describe_unsaved(config),
-        "notes", json_object_get(rest, "notes"), "ports", json_object_get(ports, "findings"));
+        "notes", json_object_get(rest, "notes"), "ports", json_object_get(ports, "findings"),
+        "formats", cx_formats_to_json());
 }

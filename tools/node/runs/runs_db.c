@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/formats.h"
 #include "base/time.h"
 #include "runs/merge.h"
 
@@ -43,6 +44,7 @@ static const char *const migrations[] = {
     "CREATE TABLE peer (node_id TEXT PRIMARY KEY, store TEXT NOT NULL, seq INTEGER NOT NULL)"
     " STRICT, WITHOUT ROWID;",
 };
+_Static_assert(CX_COUNT(migrations) == CX_FORMAT_RUNS_DB, "base/formats.h");
 
 /* ---- reading */
 

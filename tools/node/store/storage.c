@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/formats.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -63,6 +64,7 @@ static const char *const queue_migrations[] = {
     "DROP INDEX message_by_end;"
     "CREATE INDEX message_by_end ON message (state, done_at) WHERE done_at IS NOT NULL;",
 };
+_Static_assert(CX_COUNT(queue_migrations) == CX_FORMAT_QUEUES_DB, "base/formats.h");
 
 static const char *const registry_migrations[] = {
     "CREATE TABLE agent ("
@@ -83,6 +85,7 @@ static const char *const registry_migrations[] = {
     " changed_at INTEGER NOT NULL"
     ") STRICT, WITHOUT ROWID;",
 };
+_Static_assert(CX_COUNT(registry_migrations) == CX_FORMAT_REGISTRY_DB, "base/formats.h");
 
 /* A name keeps its row while it is free, for its last fence. Times in milliseconds of the monotonic
  * clock of the boot boot_id. setting.floor: the highest fence of names whose row is gone.
@@ -103,6 +106,7 @@ static const char *const lease_migrations[] = {
     ") STRICT, WITHOUT ROWID;"
     "CREATE TABLE setting (name TEXT PRIMARY KEY, value INTEGER NOT NULL) STRICT, WITHOUT ROWID;",
 };
+_Static_assert(CX_COUNT(lease_migrations) == CX_FORMAT_LEASES_DB, "base/formats.h");
 
 /* What this node knows of the messages that began at placed agents (once.h). message: its name in the
  * cluster. */
@@ -116,6 +120,7 @@ static const char *const start_migrations[] = {
     ") STRICT, WITHOUT ROWID;"
     "CREATE INDEX start_by_change ON start (changed_at);",
 };
+_Static_assert(CX_COUNT(start_migrations) == CX_FORMAT_STARTS_DB, "base/formats.h");
 
 /* The failed ones are looked through only where a restore has ever undone something. */
 const char node_storage_lost_sql[] =

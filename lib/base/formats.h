@@ -1,0 +1,20 @@
+/* The newest versions of what a recovery must open: the backups, the node's databases and the settings. A recovery kit records
+ * those of its cx, so that a later cx can tell when that no longer suffices. The owner of each format asserts its number. */
+#pragma once
+
+#include "base/json.h"
+
+enum {
+    CX_FORMAT_BACKUPS = 2,
+    CX_FORMAT_SETTINGS = 1,
+    CX_FORMAT_QUEUES_DB = 3,
+    CX_FORMAT_REGISTRY_DB = 2,
+    CX_FORMAT_LEASES_DB = 1,
+    CX_FORMAT_STARTS_DB = 1,
+    CX_FORMAT_RUNS_DB = 1,
+    CX_FORMAT_HEALTH_DB = 1,
+    CX_FORMAT_CA_DB = 2,
+};
+
+/* Returns {NAME: VERSION}. The names are stored, and shown to people. New reference. */
+json_t *cx_formats_to_json(void);
