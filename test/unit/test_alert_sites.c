@@ -216,6 +216,43 @@ static void a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time(voi
     expect_within(&world, 1800, "shop.org, old.org have a warning on node-1;");
 }
 
+/* Lets a container of the Compose project `store`, whose service is `app`, serve shop.org. */
+static void put_in_project(json_t *check)
+{
+    CX_AUTO(cx_json_free) json_t *outcomes = json_pack("[O]", check);
+    CX_AUTO(cx_json_free)
+    json_t *found = json_pack("{s:{s:[{s:s, s:s}]}}", "shop.org", "programs", "name",
+                              "the container web", "project", "store");
+    CX_AUTO(cx_json_free)
+    json_t *services =
+        json_pack("[{s:s}, {s:s, s:{s:{s:[s, s, s]}}}]", "service", "nginx", "service", "app",
+                  "checks", "containers", "exec", "compose", "check", "store");
+
+    service_name_programs(found, services, outcomes);
+}
+
+static void a_project_and_a_site_of_something_else_page_at_once(void **state)
+{
+    static const char *const pages[] = {"app is failing on node-1;",
+                                        "old.org is failing on node-1;"};
+
+    (void)state;
+    for (size_t first = 0; first < 2; first++) {
+        CX_AUTO(world_close) struct world world;
+
+        world_open(&world);
+
+        json_t *checks[] = {add_site(&world, "app.containers", ""), world.old};
+
+        json_object_del(checks[0], "site");
+        put_in_project(world.shop);
+        set_status(checks[first], "critical");
+        expect_within(&world, 60, pages[first]);
+        set_status(checks[1 - first], "critical");
+        expect_within(&world, 10, pages[1 - first]);
+    }
+}
+
 static void a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts(void **state)
 {
     static const char *const pages[] = {"app is failing on node-1;",
@@ -230,6 +267,7 @@ static void a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_las
         json_t *checks[] = {add_site(&world, "app.containers", ""), world.shop};
 
         json_object_del(checks[0], "site");
+        put_in_project(world.shop);
         set_status(checks[first], "critical");
         expect_within(&world, 60, pages[first]);
         set_status(checks[1 - first], "critical");
@@ -523,6 +561,7 @@ int main(void)
         cmocka_unit_test(sites_that_recover_together_share_an_all_clear),
         cmocka_unit_test(a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time),
         cmocka_unit_test(a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts),
+        cmocka_unit_test(a_project_and_a_site_of_something_else_page_at_once),
         cmocka_unit_test(a_state_without_outages_gets_them_and_pages_nobody),
         cmocka_unit_test(only_a_unit_that_has_ended_well_counts_as_stopped),
         cmocka_unit_test(a_site_that_is_dropped_has_not_recovered),

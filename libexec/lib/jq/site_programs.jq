@@ -7,7 +7,7 @@
 #   elsewhere    those of the addresses that are on other hosts
 #   listens      whether anything listens at one of the others
 #   waiting      how many connections wait there to be accepted
-#   programs     [{name, unit} or {name, container, engine}]. A pool of PHP-FPM adds `pool` and `logs`
+#   programs     [{name, unit} or {name, container, engine, project}]. A pool of PHP-FPM adds `pool` and `logs`
 #   has_instead  where those programs listen
 #   neighbours   the sockets in the directories of its own sockets, such as that of another version of PHP
 include "restore_users";
@@ -43,7 +43,7 @@ def read_pools:
 def unit_program: if contains(" ") then (. / " ") as [$user, $unit] | {name: $unit, $unit, $user} else {name: ., unit: .} end;
 
 def container_program($facts):
-    (runner($facts) | strings | unit_program) // {name: "the container \(name_of)", container: name_of, engine};
+    (runner($facts) | strings | unit_program) // {name: "the container \(name_of)", container: name_of, engine, project: .labels["com.docker.compose.project"]};
 
 def owner_program($facts):
     . as $owner | first($facts.containers[] | select(.Id == $owner) | container_program($facts))

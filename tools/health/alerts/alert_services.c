@@ -51,6 +51,7 @@ static json_t *failure_of(const cx_alerts *alerts, const json_t *check, const ch
     json_object_set(failure, "job_host", json_object_get(check, "job_host"));
     json_object_set(failure, "run_id", json_object_get(check, "run_id"));
     json_object_set(failure, "program", json_object_get(check, "program"));
+    json_object_set(failure, "project", json_object_get(check, "project"));
     json_object_set(failure, "website", json_object_get(check, "site"));
     json_object_update(failure, (json_t *)cx_alerts_probe(alerts, check));
     return failure;
@@ -156,36 +157,31 @@ static void clear_removed_checks(const cx_alert_rules *rules, const json_t *chec
     }
 }
 
-/* Tells whether the service is a Compose project, by the check that its template has. */
-static bool is_project(const json_t *checks, const char *service)
-{
-    CX_AUTO(cx_free) char *name = cx_format("%s.containers", service);
-
-    return cx_json_find(checks, "name", name) != NULL;
-}
-
-/* Tells whether the check is of a site on a host where a Compose project has just paged, or the other way round. That is mostly
- * one outage, and somebody is awake for it. */
-static bool follows_page(const cx_alerts *alerts, const json_t *checks, const json_t *check,
-                         const char *service, int64_t wall_ms)
+/* Tells whether the check is of a site whose Compose project has just paged, or the other way round. That is mostly one outage,
+ * and somebody is awake for it. */
+static bool follows_page(const cx_alerts *alerts, const json_t *check, const char *service,
+                         int64_t wall_ms)
 {
     enum { AWAKE_MS = 4 * 60 * 1000 };
-    bool is_site = json_object_get(check, "site") != NULL;
+    const char *project = json_string_value(json_object_get(check, "project"));
+    const cx_alert *other =
+        cx_alerts_find(alerts, cx_checks[CX_CHECK_SERVICE_CRITICAL].alerts[0].name,
+                       project ?: CX_SERVICE_WEBSITES);
+    const cx_alert_notice *notice = other != NULL ? cx_alerts_notice(alerts, other->key) : NULL;
+    const json_t *failure;
+    size_t at;
 
-    if (!cx_json_has_text(check, "status", "critical") || !(is_site || is_project(checks, service)))
+    if (notice == NULL || !notice->firing || !cx_json_has_text(check, "status", "critical"))
         return false;
-    for (size_t i = 0; i < alerts->count; i++) {
-        const cx_alert *other = alerts->items[i];
-        const cx_alert_notice *notice = cx_alerts_notice(alerts, other->key);
-        int64_t failed_ms = other->worse_ms > other->fired_ms ? other->worse_ms : other->fired_ms;
+    json_array_foreach (other->failures, at, failure) {
+        const char *part = cx_json_text_or_empty(failure, "part");
+        int64_t age_ms =
+            wall_ms - cx_json_int_or_zero(json_object_get(other->parts, part), "since_ms");
 
-        if (notice != NULL && notice->firing && notice->at_ms >= failed_ms &&
-            failed_ms <= wall_ms && wall_ms - failed_ms < AWAKE_MS &&
-            strcmp(other->severity, "critical") == 0 &&
-            cx_json_find(other->failures, "node_id", cx_json_text_or_empty(check, "node_id")) !=
-                NULL &&
-            (is_site ? is_project(checks, other->subject)
-                     : strcmp(other->subject, CX_SERVICE_WEBSITES) == 0))
+        if ((project != NULL || cx_json_has_text(failure, "project", service)) &&
+            cx_json_has_text(failure, "node_id", cx_json_text_or_empty(check, "node_id")) &&
+            cx_fingerprints_have(&notice->parts, cx_fingerprint(part)) && age_ms >= 0 &&
+            age_ms < AWAKE_MS)
             return true;
     }
     return false;
@@ -193,14 +189,14 @@ static bool follows_page(const cx_alerts *alerts, const json_t *checks, const js
 
 /* A check that may be starting, or that follows a page, is left out, unless it has paged already: then it must not get an
  * all-clear. */
-static bool is_in_grace(const cx_alerts *alerts, const json_t *checks, const json_t *check,
-                        const char *service, const char *name, int64_t wall_ms)
+static bool is_in_grace(const cx_alerts *alerts, const json_t *check, const char *service,
+                        const char *name, int64_t wall_ms)
 {
     CX_AUTO(cx_free) char *part = NULL;
     const cx_alert *alert;
 
     if (json_object_get(check, "may_be_starting") == NULL &&
-        !follows_page(alerts, checks, check, service, wall_ms))
+        !follows_page(alerts, check, service, wall_ms))
         return false;
     part = part_name(check, name);
     alert = cx_alerts_find(alerts, cx_checks[CX_CHECK_SERVICE_CRITICAL].alerts[0].name, service);
@@ -228,7 +224,7 @@ static void look_at_service(const cx_alerts *alerts, const cx_alert_rules *rules
             add_worst(alerts, looks, check, service, wall_ms);
             continue;
         }
-        if (is_in_grace(alerts, checks, check, service, own, wall_ms))
+        if (is_in_grace(alerts, check, service, own, wall_ms))
             continue;
         if (strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0)
             add_failure(alerts, &critical, check, own, wall_ms);

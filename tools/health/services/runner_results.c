@@ -141,7 +141,7 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
             json_array_append_new(checks, json_copy(check->outcome));
     }
     service_name_sites(service, checks);
-    service_name_programs(runner->site_programs, checks);
+    service_name_programs(runner->site_programs, runner->services, checks);
     excuse_start(service, checks);
     if (!runner->is_once)
         service_give_grace(checks, runner_ms_of(service, "ready_within_seconds"),

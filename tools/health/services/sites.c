@@ -69,7 +69,22 @@ void service_list_sites(const json_t *service, cx_list *sites)
     }
 }
 
-void service_name_programs(const json_t *found, json_t *outcomes)
+/* Returns the name of the service that checks this Compose project, as in the template: `compose check PROJECT`. NULL: none. */
+static json_t *find_project_service(const json_t *services, const json_t *project)
+{
+    const json_t *service;
+    size_t at;
+
+    json_array_foreach (services, at, service) {
+        const json_t *check = json_object_get(json_object_get(service, "checks"), "containers");
+
+        if (json_equal(json_array_get(json_object_get(check, "exec"), 2), project))
+            return json_object_get(service, "service");
+    }
+    return NULL;
+}
+
+void service_name_programs(const json_t *found, const json_t *services, json_t *outcomes)
 {
     json_t *outcome;
     size_t at;
@@ -79,6 +94,8 @@ void service_name_programs(const json_t *found, json_t *outcomes)
         const json_t *program = json_array_get(json_object_get(site, "programs"), 0);
 
         json_object_set(outcome, "program", json_object_get(program, "name"));
+        json_object_set(outcome, "project",
+                        find_project_service(services, json_object_get(program, "project")));
     }
 }
 
