@@ -254,10 +254,36 @@ static void a_phone_gets_a_line_for_each_unit_and_a_quiet_all_clear_for_a_site(v
     assert_true(cx_list_has(&all_clear, "Priority: default"));
 }
 
+static void the_all_clear_of_a_site_goes_neither_to_pagerduty_nor_to_who_wants_none(void **state)
+{
+    static const struct {
+        const char *type;
+        bool send_resolved, gets_of_site, gets_of_alert;
+    } rows[] = {{"ntfy", true, true, true},
+                {"ntfy", false, false, false},
+                {"pagerduty", true, false, true}};
+    CX_AUTO(cx_json_free) json_t *page = json_pack("{s:s}", "status", "firing");
+    CX_AUTO(cx_json_free)
+    json_t *of_site = json_pack("{s:s, s:{}}", "status", "firing", "recovered_sites");
+    CX_AUTO(cx_json_free) json_t *of_alert = json_pack("{s:s}", "status", "resolved");
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free)
+        json_t *action =
+            json_pack("{s:s, s:b}", "type", rows[i].type, "send_resolved", rows[i].send_resolved);
+
+        assert_true(cx_notice_is_wanted(page, action));
+        assert_int_equal(cx_notice_is_wanted(of_site, action), rows[i].gets_of_site);
+        assert_int_equal(cx_notice_is_wanted(of_alert, action), rows[i].gets_of_alert);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_phone_gets_a_line_for_each_unit_and_a_quiet_all_clear_for_a_site),
+        cmocka_unit_test(the_all_clear_of_a_site_goes_neither_to_pagerduty_nor_to_who_wants_none),
         cmocka_unit_test(a_title_begins_with_what_is_broken),
         cmocka_unit_test(slack_sees_no_markup_of_a_message),
         cmocka_unit_test(ntfy_gets_a_short_title_and_the_urgent_alert_first),

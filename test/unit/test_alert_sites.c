@@ -146,6 +146,26 @@ static void the_newest_site_leads_the_title_and_gets_the_commands(void **state)
                            " service_down websites.shop "));
 }
 
+static void each_site_has_a_line_in_a_page_but_none_in_the_all_clear_of_another(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+    const json_t *lines;
+
+    (void)state;
+    world_open(&world);
+    add_site(&world, "websites.wiki", "wiki.org");
+    for (size_t i = 0; i < json_array_size(world.checks); i++)
+        set_status(json_array_get(world.checks, i), "critical");
+    expect_within(&world, 100, "old.org, shop.org, wiki.org are failing on node-1;");
+    lines = json_object_get(world.last, "lines");
+    assert_int_equal(json_array_size(lines), 3);
+    assert_string_equal(cx_json_text_or_empty(json_array_get(lines, 1), "message"),
+                        "shop on node-1: ; shop-app on node-1: ");
+    set_status(world.old, "ok");
+    expect_within(&world, 600, "old.org has recovered;");
+    assert_null(json_object_get(world.last, "lines"));
+}
+
 /* Compares the history of the sites: "SECOND MESSAGE;" for each beginning and end. */
 static void expect_outages(const struct world *world, const char *expected)
 {
@@ -562,6 +582,7 @@ int main(void)
         cmocka_unit_test(a_new_warning_of_a_site_does_not_join_an_old_one_before_its_time),
         cmocka_unit_test(a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts),
         cmocka_unit_test(a_project_and_a_site_of_something_else_page_at_once),
+        cmocka_unit_test(each_site_has_a_line_in_a_page_but_none_in_the_all_clear_of_another),
         cmocka_unit_test(a_state_without_outages_gets_them_and_pages_nobody),
         cmocka_unit_test(only_a_unit_that_has_ended_well_counts_as_stopped),
         cmocka_unit_test(a_site_that_is_dropped_has_not_recovered),

@@ -145,7 +145,7 @@ typedef struct cx_alert {
     json_t *recovered_sites; /* {"SITE":since}: somebody was told of them, and they have settled */
     /* {"SITE or UNIT":{"part","message","since","fired_at","sent_at"}}: those that fail now, the newest last. */
     json_t *outages;
-    json_t *lines; /* the "lines" of the check, while it fires. NULL: none. */
+    json_t *lines; /* the "lines" of the check or of its sites, while it fires. NULL: none. */
     json_t *
         affected; /* of a node that is down: the names of the services that went with it. NULL else. */
 } cx_alert;

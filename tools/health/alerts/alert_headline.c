@@ -71,11 +71,43 @@ static bool has_mixed_aims(const json_t *failures)
     return false;
 }
 
+/* Words a failure, with the program behind it and the `suspects`. Caller owns. */
+static char *describe_failure(const json_t *failure, const cx_list *suspects)
+{
+    cx_buffer text = {0};
+
+    cx_buffer_addf(&text, "%s: %.*s", cx_json_text_or_empty(failure, "part"), MESSAGE_MAX,
+                   cx_json_text_or_empty(failure, "message"));
+    if (json_object_get(failure, "program") != NULL)
+        cx_buffer_addf(&text, " (served by %.*s)", MESSAGE_MAX,
+                       cx_json_text_or_empty(failure, "program"));
+    if (suspects->count > 0) {
+        add_names(&text, " (also failing on that host: ", suspects);
+        cx_buffer_add_text(&text, ")");
+    }
+    return cx_buffer_take_text(&text);
+}
+
+/* Adds the words to the line of the failure's site. The failures that have no site share a line. */
+static void add_to_site_line(json_t *lines, const json_t *failure, const char *words)
+{
+    const char *site = cx_json_text_or_empty(failure, "website");
+    json_t *line = cx_json_find(lines, "site", site);
+    const char *before = cx_json_text_or_empty(line, "message");
+
+    if (line == NULL)
+        json_array_append_new(lines, json_pack("{s:o, s:o}", "site", cx_json_text(site), "message",
+                                               cx_json_text(words)));
+    else if (strlen(before) < MESSAGE_MAX)
+        json_object_set_new(line, "message", json_sprintf("%s; %s", before, words));
+}
+
 void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, const json_t *failures,
                                 const cx_list *suspects)
 {
     CX_AUTO(cx_buffer_free) cx_buffer headline = {0}, message = {0};
     CX_AUTO(cx_list_free) cx_list names = {0}, hosts = {0}, others = {0};
+    CX_AUTO(cx_json_free) json_t *lines = json_array();
     bool is_mixed = has_mixed_aims(failures);
     const json_t *failure;
     size_t at;
@@ -83,6 +115,7 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
     /* Without any failure, the title still needs the service's name. */
     cx_list_add_once(&names, name_failure(alert, json_array_get(failures, 0)));
     json_array_foreach (failures, at, failure) {
+        CX_AUTO(cx_free) char *words = NULL;
         const char *part = cx_json_text_or_empty(failure, "part");
         const char *host = cx_json_text_or_empty(
             failure,
@@ -93,23 +126,18 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
         else
             cx_list_add_once(&hosts, host);
         cx_list_add_once(&names, name_failure(alert, failure));
-        if (message.size < MESSAGE_MAX) {
-            cx_buffer_addf(&message, "%s%s: %.*s", at > 0 ? "; " : "", part, MESSAGE_MAX,
-                           cx_json_text_or_empty(failure, "message"));
-            if (json_object_get(failure, "program") != NULL)
-                cx_buffer_addf(&message, " (served by %.*s)", MESSAGE_MAX,
-                               cx_json_text_or_empty(failure, "program"));
-        }
-        if (at == 0 && suspects->count > 0) {
-            add_names(&message, " (also failing on that host: ", suspects);
-            cx_buffer_add_text(&message, ")");
-        }
+        words = describe_failure(failure, at == 0 ? suspects : &(cx_list){0});
+        if (message.size < MESSAGE_MAX)
+            cx_buffer_addf(&message, "%s%s", at > 0 ? "; " : "", words);
+        add_to_site_line(lines, failure, words);
     }
     add_names(&headline, "", &names);
     cx_buffer_addf(&headline, " %s", service_verb(rule, failures, names.count > 1));
     add_names(&headline, is_mixed ? ", as checked from " : " on ", &hosts);
     add_names(&headline, ": ", &others);
     set_headline(alert, &headline);
+    cx_json_free(&alert->lines);
+    alert->lines = CX_TAKE(lines);
     /* An alert about one check has that check's own words. */
     if (message.size > 0 && strchr(rule->condition.name, '.') == NULL)
         cx_alert_say(alert, (const char *)message.data);

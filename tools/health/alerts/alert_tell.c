@@ -281,7 +281,7 @@ static json_t *make_notice(const cx_alerts *alerts, const cx_alert *alert,
                         alert->affected != NULL ? json_deep_copy(alert->affected) : json_array());
     if (!resolved && json_object_size(alert->outages) > 0)
         json_object_set_new(notice, "parts", cx_alert_list_outages(alert));
-    if (!resolved && json_array_size(alert->lines) > 1)
+    if (!resolved && telling != TELL_RECOVERED && json_array_size(alert->lines) > 1)
         json_object_set_new(notice, "lines", json_deep_copy(alert->lines));
     if (!resolved && telling != TELL_RECOVERED)
         cx_alert_add_site_fields(alerts, alert, notice);

@@ -41,6 +41,16 @@ bool cx_notice_is_urgent(const json_t *notice)
     return !is_all_clear(notice) && cx_json_has_text(notice, "severity", "critical");
 }
 
+bool cx_notice_is_wanted(const json_t *notice, const json_t *action)
+{
+    if (!is_all_clear(notice))
+        return true;
+    /* PagerDuty would take a site's all-clear for a trigger, and open an incident that somebody has closed. */
+    if (is_firing(notice) && cx_json_has_text(action, "type", "pagerduty"))
+        return false;
+    return !json_is_false(json_object_get(action, "send_resolved"));
+}
+
 static bool has_link(const json_t *notice)
 {
     return text_of(notice, "link")[0] != '\0';
@@ -99,7 +109,7 @@ static void add_headline(cx_buffer *text, const json_t *notice)
     add_cut(text, headline[0] != '\0' ? headline : plain, HEADLINE_MAX);
 }
 
-/* Appends a line for each unit. Where the room is limited, a line ends before its advice. */
+/* Appends a line for each unit or site. Where the room is limited, a unit's line ends before its advice. */
 static void add_lines(cx_buffer *text, const json_t *lines, size_t size_max)
 {
     size_t start = text->size, at;
@@ -114,12 +124,12 @@ static void add_lines(cx_buffer *text, const json_t *lines, size_t size_max)
         char *words =
             cx_strndup(message, advice != NULL ? (size_t)(advice - message) : strlen(message));
 
-        if (text->size - start + strlen(words) + sizeof "\nand 999 more" > size_max) {
+        if (at > 0 && text->size - start + strlen(words) + sizeof "\nand 999 more" > size_max) {
             cx_buffer_addf(text, "\nand %zu more", json_array_size(lines) - at);
             return;
         }
         cx_buffer_add_text(text, "\n");
-        add_cut(text, words, SIZE_MAX);
+        add_cut(text, words, size_max);
     }
 }
 

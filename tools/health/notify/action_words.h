@@ -11,6 +11,8 @@
 void cx_notice_set_link(json_t *notice, const json_t *policy);
 /* Whether a critical alert fires. */
 bool cx_notice_is_urgent(const json_t *notice);
+/* Whether the action with this definition gets the notice. */
+bool cx_notice_is_wanted(const json_t *notice, const json_t *action);
 /* The values for the placeholders of a webhook's body, without secrets. New reference. */
 json_t *cx_notice_values(const json_t *notice);
 

@@ -53,16 +53,9 @@ void watch_queue_notice(watch_outbox *outbox, const char *action, const json_t *
 static void queue_if_wanted(watch_outbox *outbox, const char *action, const json_t *notice)
 {
     const json_t *definition = json_object_get(actions_of(outbox), action);
-    bool is_of_sites = json_object_get(notice, "recovered_sites") != NULL;
-    bool resolved = cx_json_has_text(notice, "status", "resolved");
 
-    if (definition == NULL ||
-        ((resolved || is_of_sites) && json_is_false(json_object_get(definition, "send_resolved"))))
-        return;
-    /* PagerDuty would take a site's all-clear for a trigger, and open an incident that somebody has closed. */
-    if (is_of_sites && !resolved && cx_json_has_text(definition, "type", "pagerduty"))
-        return;
-    watch_queue_notice(outbox, action, notice);
+    if (definition != NULL && cx_notice_is_wanted(notice, definition))
+        watch_queue_notice(outbox, action, notice);
 }
 
 /* ---- standing in */
