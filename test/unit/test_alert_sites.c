@@ -11,6 +11,7 @@ struct world {
     json_t *checks, *old, *shop;
     json_t *last; /* notice */
     int64_t at_s;
+    bool shares_log;
 };
 
 static json_t *add_site(struct world *world, const char *name, const char *site)
@@ -529,8 +530,9 @@ static int count_warnings(struct world *world, visitor_window *window, int64_t s
             visitor_window_add(window, &(access_line){.status = status, .path = "/cart"}, now_ms);
         }
         row = visitor_window_describe(window, now_ms);
-        json_object_update_new(row,
-                               json_pack("{s:s, s:[s]}", "site", "shop.org", "sites", "shop.org"));
+        json_object_update_new(row, json_pack("{s:s?, s:s, s:[s]}", "site",
+                                              world->shares_log ? NULL : "shop.org", "log",
+                                              "/access.log", "sites", "shop.org"));
         json_array_append_new(json_object_get(json_object_get(facts, "visitors"), "sites"), row);
         cx_health_check_visitors(&policy, "node-1", facts, checks);
         cx_alerts_look_at_services(scene->alerts, &scene->rules, world->checks, now_ms,
@@ -569,6 +571,27 @@ static void only_errors_that_last_warn_and_not_of_a_site_that_is_down_or_silence
     assert_int_equal(count_warnings(&world, window, 200, 50, 2), 1);
 }
 
+static void a_site_that_is_down_or_silenced_keeps_a_shared_log_quiet_only_for_a_day(void **state)
+{
+    (void)state;
+    for (int is_silenced = 0; is_silenced < 2; is_silenced++) {
+        CX_AUTO(world_close) struct world world;
+        CX_AUTO(cx_free) visitor_window *window = visitor_window_open();
+
+        world_open(&world);
+        world.shares_log = true;
+        if (is_silenced) {
+            silence_for_an_hour(&world, "shop.org", false);
+            strcpy(world.scene.silences[0].name, "*");
+            world.scene.silences[0].until_ms += 7 * 86400 * 1000;
+        } else {
+            set_status(world.shop, "critical");
+        }
+        assert_int_equal(count_warnings(&world, window, 86000, 2, 2), 0);
+        assert_int_equal(count_warnings(&world, window, 1000, 2, 2), 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -583,6 +606,7 @@ int main(void)
         cmocka_unit_test(a_project_and_its_site_page_once_in_three_minutes_and_both_if_it_lasts),
         cmocka_unit_test(a_project_and_a_site_of_something_else_page_at_once),
         cmocka_unit_test(each_site_has_a_line_in_a_page_but_none_in_the_all_clear_of_another),
+        cmocka_unit_test(a_site_that_is_down_or_silenced_keeps_a_shared_log_quiet_only_for_a_day),
         cmocka_unit_test(a_state_without_outages_gets_them_and_pages_nobody),
         cmocka_unit_test(only_a_unit_that_has_ended_well_counts_as_stopped),
         cmocka_unit_test(a_site_that_is_dropped_has_not_recovered),

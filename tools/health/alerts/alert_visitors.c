@@ -1,11 +1,16 @@
 /* The alert about the errors of visitors is quiet about a site that is down or silenced. Its findings and parts have "hosts":
- * the names of the sites that they may be about. */
+ * the names of the sites that they may be about.
+ *
+ * Sites that share a log without host names are one part. A site keeps that part quiet only for a day, so that a forgotten site
+ * does not hide the errors of the others. */
 #include <string.h>
 
 #include "alert_private.h"
 #include "service/service.h"
 
-/* `site` may have a port and a path. */
+enum { SHARED_QUIET_MS = 24 * 3600 * 1000 };
+
+/* Tells whether the part may be about the site, which may have a port and a path. */
 static bool has_host_of(const json_t *part, const char *site)
 {
     CX_AUTO(cx_free) char *host = cx_strndup(site, strcspn(site, ":/"));
@@ -13,17 +18,34 @@ static bool has_host_of(const json_t *part, const char *site)
     return cx_json_list_has(json_object_get(part, "hosts"), host);
 }
 
-static bool is_site_down(const cx_alerts *alerts, const json_t *finding)
+/* Tells whether what began at `since_ms` for one site still explains the part. The part of a shared log is named by its path. */
+static bool still_explains(const char *part_name, int64_t since_ms, int64_t wall_ms)
+{
+    return part_name[0] != '/' || wall_ms - since_ms < SHARED_QUIET_MS;
+}
+
+static bool has_down_site(const cx_alert *alert, const json_t *finding)
 {
     const json_t *failure;
     size_t at;
 
+    json_array_foreach (alert->failures, at, failure) {
+        const json_t *part = json_object_get(alert->parts, cx_json_text_or_empty(failure, "part"));
+
+        if (cx_json_has_text(failure, "status", "critical") &&
+            has_host_of(finding, cx_json_text_or_empty(failure, "website")) &&
+            still_explains(cx_json_text_or_empty(finding, "part"),
+                           cx_json_int_or_zero(part, "since_ms"), alert->observed_ms))
+            return true;
+    }
+    return false;
+}
+
+static bool is_site_down(const cx_alerts *alerts, const json_t *finding)
+{
     for (size_t i = 0; i < alerts->count; i++)
-        json_array_foreach (alerts->items[i]->failures, at, failure)
-            if (alerts->items[i]->state == CX_ALERT_FIRING &&
-                cx_json_has_text(failure, "status", "critical") &&
-                has_host_of(finding, cx_json_text_or_empty(failure, "website")))
-                return true;
+        if (alerts->items[i]->state == CX_ALERT_FIRING && has_down_site(alerts->items[i], finding))
+            return true;
     return false;
 }
 
@@ -75,13 +97,20 @@ bool cx_alert_has_visitors_of(const cx_alert *alert, const char *site)
     return false;
 }
 
-static bool covers_part(const cx_silence *silence, const cx_alert *alert, const json_t *part)
+static bool covers_part(const cx_silence *silence, const cx_alert *alert, const char *name,
+                        int64_t wall_ms)
 {
-    return json_object_get(part, "hosts") != NULL &&
-           (!silence->until_over || cx_json_int_or_zero(part, "since_ms") <= silence->from_ms) &&
-           (strcmp(silence->name, "*") == 0 || strcmp(silence->name, alert->name) == 0) &&
-           (strcmp(silence->subject, CX_SERVICE_WEBSITES) == 0 ||
-            has_host_of(part, silence->subject));
+    const json_t *part = json_object_get(alert->parts, name);
+    bool names_alert = strcmp(silence->name, alert->name) == 0;
+
+    if (json_object_get(part, "hosts") == NULL ||
+        !(names_alert || strcmp(silence->name, "*") == 0) ||
+        (silence->until_over && cx_json_int_or_zero(part, "since_ms") > silence->from_ms))
+        return false;
+    if (strcmp(silence->subject, CX_SERVICE_WEBSITES) == 0)
+        return true;
+    return has_host_of(part, silence->subject) &&
+           (names_alert || still_explains(name, silence->from_ms, wall_ms));
 }
 
 const cx_silence *cx_silence_of_visitors(const cx_silence *silences, size_t count,
@@ -97,7 +126,7 @@ const cx_silence *cx_silence_of_visitors(const cx_silence *silences, size_t coun
         found = NULL;
         for (size_t i = 0; i < count && found == NULL; i++)
             if (silences[i].from_ms <= wall_ms && wall_ms < silences[i].until_ms &&
-                covers_part(&silences[i], alert, part))
+                covers_part(&silences[i], alert, name, wall_ms))
                 found = &silences[i];
         if (found == NULL)
             return NULL;

@@ -135,7 +135,7 @@ static void note_agent(cx_bytes field, access_line *line)
     line->is_own |= begins_with(field, "cx/") || cx_bytes_equal(field, cx_bytes_of("cx"));
 }
 
-/* Takes a path, or a request such as GET /path HTTP/1.1. */
+/* Takes a path, or a request such as GET /path HTTP/1.1. An @ is encoded too, or /@all would call a whole chat. */
 static void note_path(cx_bytes target, access_line *line)
 {
     size_t method_size = cut_at(target, " /").size, size = 0, at;
@@ -155,7 +155,7 @@ static void note_path(cx_bytes target, access_line *line)
         if (begins_with(skip_bytes(target, at), "\\x")) { /* the server's own escape */
             line->path[size++] = '%';
             at++;
-        } else if (byte < 128 && (isalnum(byte) || is_among(byte, "/-._~%+,=@"))) {
+        } else if (byte < 128 && (isalnum(byte) || is_among(byte, "/-._~%+,="))) {
             line->path[size++] = (char)byte;
         } else {
             size += (size_t)snprintf(line->path + size, sizeof "%XX", "%%%02X", byte);
