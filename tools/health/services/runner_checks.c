@@ -69,8 +69,11 @@ static void soften_first_failure(struct runner *runner, service_check *check, js
         if (check->due_ms > again_ms)
             check->due_ms = again_ms;
     }
-    if (check->outcome == NULL || check->was_critical != is_critical)
-        runner->has_site_news |= cx_starts_with(check->key, CX_SERVICE_WEBSITES " ");
+    if (cx_starts_with(check->key, CX_SERVICE_WEBSITES " ")) {
+        runner->has_site_news |= check->outcome == NULL || check->was_critical != is_critical;
+        if (check->outcome == NULL)
+            runner->searches_in_row = 0;
+    }
     check->was_critical = is_critical;
 }
 

@@ -60,6 +60,7 @@ struct runner {
     json_t *copies;        /* by service: {"service","version","stamp","due_ms","is_asked"} */
     json_t *site_programs; /* what site-programs has printed last */
     int64_t searched_ms;   /* when that was */
+    int searches_in_row;   /* since the last new site, or the last long pause */
     bool is_searching;
     bool has_site_news; /* since then, a site has begun to work or to fail */
     cx_map *checks;     /* service_check, by key */

@@ -1,5 +1,6 @@
 /* The programs behind the sites, which a page names. scripts/lib/site-programs finds and remembers them. It runs when a site
- * begins to work or to fail, and else seldom, so a quiet host pays next to nothing. */
+ * begins to work or to fail, and else seldom, so a quiet host pays next to nothing. The pause between searches
+ * doubles while they follow each other, so sites that come and go cost one search in five minutes. */
 #include <string.h>
 
 #include "base/proc.h"
@@ -10,7 +11,8 @@
 #include "sites.h"
 
 enum {
-    PAUSE_MS = 5000, /* between two searches, at least */
+    PAUSE_MS = 5000,
+    DOUBLINGS_MAX = 6,
     REFRESH_MS = 6 * 3600 * 1000,
     SEARCH_MS = 60 * 1000,
     ANSWER_MAX = 1024 * 1024,
@@ -66,11 +68,16 @@ void runner_follow_sites(struct runner *runner)
 {
     CX_AUTO(cx_list_free) cx_list sites = {0};
     CX_AUTO(cx_free) char *script = NULL;
+    int64_t waited_ms = cx_now_ms() - runner->searched_ms;
+    int64_t pause_ms = (int64_t)PAUSE_MS << runner->searches_in_row;
     search *job;
 
-    if (runner->is_searching ||
-        cx_now_ms() - runner->searched_ms < (runner->has_site_news ? PAUSE_MS : REFRESH_MS))
+    if (runner->is_searching || waited_ms < (runner->has_site_news ? pause_ms : REFRESH_MS))
         return;
+    if (waited_ms > 2 * (PAUSE_MS << DOUBLINGS_MAX))
+        runner->searches_in_row = 0;
+    else if (runner->searches_in_row < DOUBLINGS_MAX)
+        runner->searches_in_row++;
     runner->has_site_news = false;
     runner->searched_ms = cx_now_ms();
     service_list_sites(cx_json_find(runner->services, "service", CX_SERVICE_WEBSITES), &sites);
