@@ -113,15 +113,19 @@ assert_backlog() { # UPDATES FINDINGS
     mkdir -m 700 "$GNUPGHOME"
     gpg --quiet --batch --passphrase '' --quick-generate-key shop ed25519
     gpg --export >"$apt/etc/apt/trusted.gpg"
-    for name in quiet forged gone; do
+    for name in quiet quiet-detached forged gone gone-detached; do
         suite=$name publish "$name" 1
-        gpg --clearsign --output "$apt/$name/InRelease" "$apt/$name/Release"
+        if [[ $name == *-detached ]]; then
+            gpg --armor --detach-sign --output "$apt/$name/Release.gpg" "$apt/$name/Release"
+        else
+            gpg --clearsign --output "$apt/$name/InRelease" "$apt/$name/Release"
+        fi
         echo "deb [signed-by=$apt/etc/apt/trusted.gpg] file:$apt/$name ./" >"$apt/etc/apt/sources.list.d/$name.list"
     done
     gpgconf --kill gpg-agent
     apt-get update -qq
     sed -i s/Shop/Thief/ "$apt/forged/InRelease"
-    rm -r "$apt/gone"
+    rm -r "$apt"/gone{,-detached}
     run -100 apt-get update -qq
     assert_backlog "" ""
 
@@ -130,6 +134,8 @@ assert_backlog() { # UPDATES FINDINGS
     wait_until 20 bash -c '((EPOCHSECONDS > $0 + 5))' "$last_run"
     run -100 apt-get update -qq
     run --separate-stderr -0 env FAKETIME_DONT_FAKE_MONOTONIC=1 faketime -f '+0 x40000' cx-health updates
-    assert_json '[.findings[] | select(.reason == "source" and .since).names[] | split("/")[-2]] | join(" ")' "forged gone"
+    assert_json '[.findings[] | select(.reason == "source").names[] | split("/")[-2]] | sort | join(" ")' "forged gone gone-detached"
+    # Its age counts from the last success, and not from this first look.
+    assert_json '.findings[] | select(.reason == "source").since[:19] + "Z" | now - fromdate > 2 * 86400' true
     validate_schema cx-health-updates
 }

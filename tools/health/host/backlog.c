@@ -338,8 +338,10 @@ json_t *backlog_report(const backlog *log, const json_t *first_seen, int64_t wal
         if (names->count == 0)
             continue;
 
-        int64_t since_ms =
-            reasons[reason].ages ? date_names(reason, names, first_seen, wall_ms, seen) : 0;
+        int64_t since_ms = reason == BACKLOG_SOURCE ? log->refreshed_ms
+                           : reasons[reason].ages
+                               ? date_names(reason, names, first_seen, wall_ms, seen)
+                               : 0;
 
         json_array_append_new(
             findings,

@@ -29,6 +29,7 @@ typedef struct backlog {
     cx_buffer pins;                 /* apt_preferences(5) that keep apt to the decision */
     json_t *packages;               /* {NAME: {"source","held"}} */
     json_t *sources;                /* {FILE as apt names it: {"priority","allowed"}} */
+    int64_t refreshed_ms;           /* the earliest last success of the sources that fail */
 } backlog;
 
 #define BACKLOG_DPKG_FORMAT \

@@ -212,25 +212,29 @@ static void simulate_upgrade(backlog *log)
         cx_list_add(&log->names[BACKLOG_UNFINISHED], "unmet dependencies");
 }
 
-/* Notes the sources that the last runs of `apt-get update` have not refreshed. apt sets the owner of each InRelease that it has
+/* Notes the sources that the last runs of `apt-get update` have not refreshed. apt sets the owner of each signed index that it has
  * verified, also of an unchanged one. So its ctime is the last success, however rarely the source publishes. */
 static void look_at_sources(const apt_settings *apt, time_t last_run, backlog *log)
 {
-    CX_AUTO(cx_free) char *pattern = cx_path_join(apt->lists_dir, "*_InRelease");
+    CX_AUTO(cx_free) char *pattern = cx_path_join(apt->lists_dir, "*_{InRelease,Release.gpg}");
     CX_AUTO(globfree) glob_t lists = {0};
     struct stat about;
 
-    glob(pattern, 0, NULL, &lists);
+    glob(pattern, GLOB_BRACE, NULL, &lists);
     for (size_t i = 0; i < lists.gl_pathc; i++) {
         char *name = strrchr(lists.gl_pathv[i], '/') + 1;
 
+        if (cx_ends_with(name, ".gpg")) /* The index is the file beside its signature. */
+            *strrchr(name, '.') = '\0';
         if (lstat(lists.gl_pathv[i], &about) != 0 || !S_ISREG(about.st_mode) ||
             last_run - about.st_ctime <= SOURCE_LAG_SECONDS)
             continue;
         *strrchr(name, '_') = '\0';
         for (char *slash = name; (slash = strchr(slash, '_')) != NULL;) /* as apt spells a URL */
             *slash = '/';
-        cx_list_add(&log->names[BACKLOG_SOURCE], name);
+        cx_list_add_once(&log->names[BACKLOG_SOURCE], name);
+        if (log->refreshed_ms == 0 || about.st_ctime * INT64_C(1000) < log->refreshed_ms)
+            log->refreshed_ms = about.st_ctime * INT64_C(1000);
     }
 }
 
