@@ -15,25 +15,30 @@ def port_of_url:
     ascii_downcase | capture("^(?<scheme>https?)://([^/?#]*@)?(?<host>\\[[^]]*]|[^/?#:]*)(:(?<port>[0-9]+))?")
     | .port // {http: "80", https: "443"}[.scheme];
 
+def port_of_entry: split("/")[0];
+
 def ports_to_try($urls; $listeners):
     [$urls | split("\n")[] | port_of_url] as $watched | [$listeners | rows] as $sockets
     | ($sockets[] | select(.[0] | IN($watched[])) | "\(.[1]):\(.[0])/tcp"),
-      (.shut[] | split("/")[0] | select(IN($watched[]) and (IN($sockets[][0]) | not)) | "\(.)/tcp");
+      (.shut[] | port_of_entry | select(IN($watched[]) and (IN($sockets[][0]) | not)) | "\(.)/tcp");
 
-def all_open: {parts: [], message: "the firewall has shut no port of a watched site"};
+def describe_shut:
+    .findings.site_ports = (.shut | if . == [] then {parts: [], message: "the firewall has shut no port of a watched site"} else
+        {parts: map(sub("/tcp "; "-")),
+         message: ("the firewall now keeps visitors from \(map("port " + sub("/tcp"; " by")) | join(", ")). "
+             + "If you want that, run `sudo caxton service discover --accept \(map(port_of_entry) | unique | join(","))/tcp` there")} end);
 
 # Rules that can't be judged neither begin a warning nor end one.
-def note_reach($lines; $accept):
+def note_reach($lines):
     ([$lines | rows | {key: "\(.[0]) \(.[1])", value: .[2]}] | from_entries) as $states
     | .shut as $before
     | .open = (.open + ($states | map_values(select(. == "open")) | keys) | unique)
     | .shut = (.open | map(select($states[.] == "shut" or ($states[.] == "unknown" and IN($before[])))))
-    | .findings.site_ports = (if .shut == [] then all_open else
-        {parts: (.shut | map(sub("/tcp "; "-"))),
-         message: ("the firewall now keeps visitors from \(.shut | map("port " + sub("/tcp"; " by")) | join(", ")). "
-             + "If you want that, run `\($accept)` there")} end);
+    | describe_shut;
 
-def accept_shut: .open -= .shut | .shut = [] | if .findings.site_ports then .findings.site_ports = all_open else . end;
+def accept_shut($ports):
+    (.shut | map(select(port_of_entry | IN($ports[])))) as $accepted
+    | if $accepted == [] then . else .open -= $accepted | .shut -= $accepted | describe_shut end;
 
 # ---- mail
 

@@ -34,6 +34,7 @@ static const struct {
     {"host", "sudo caxton maintenance patch --rollback"},
     {"host", "sudo caxton maintenance schedule"},
     {"host", "sudo caxton security renew-host"},
+    {"host", "sudo caxton service discover --accept */tcp"},
     {"host", "sudo caxton backup confirm"},
     {"host", "sudo caxton backup create"},
     {"host", "sudo caxton backup create --service *"},
