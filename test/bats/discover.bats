@@ -35,17 +35,32 @@ check_says() {
 }
 
 @test "discover: the same kind on two hosts gives two descriptions, and nothing is added without a yes" {
-    reports node-1 '{undescribed: [{kind: "nginx", name: "nginx"}]}'
+    reports node-1 '{undescribed: [{kind: "nginx", name: "nginx"}], unwatched: [{kind: "postfix", name: "postfix"}]}'
     reports node-2 '{undescribed: [{kind: "nginx", name: "nginx"}, {kind: "redis", name: "redis"}]}'
     discover
     assert_success
     validate_schema discover "$output"
     assert_json '[.services[] | [.name, (.description / "\n")[0]]]' \
-        '[["nginx-node-1","hosts: [node-1]"],["nginx-node-2","hosts: [node-2]"],["redis","hosts: [node-2]"]]'
+        '[["nginx-node-1","hosts: [node-1]"],["nginx-node-2","hosts: [node-2]"],["postfix","hosts: [node-1]"],["redis","hosts: [node-2]"]]'
     discover --add
     assert_failure 75
     cx-config pull settings
     [[ ! -e settings/services/redis.yaml ]]
+}
+
+@test "discover: --accept PORT/tcp ends the warning of that shut port alone" {
+    local note
+    note=$(cx-config get data_dir --raw)-services/ports.json
+    mkdir -p "${note%/*}"
+    jq -n '["80/tcp IPv4", "443/tcp IPv4", "443/tcp IPv6"] | {format: 1, open: ., shut: ., findings: {}}' >"$note"
+    discover --accept 80/tcp --dry-run
+    assert_json .changed false
+    discover --accept 443/tcp
+    assert_success
+    validate_schema discover "$output"
+    run -0 jq -r '.open[], .findings.site_ports.message' "$note"
+    assert_output --regexp '^80/tcp IPv4.the firewall .* --accept 80/tcp'
+    rm "$note"
 }
 
 @test "discover: a report stays text, changes nothing for another host, and a silent host is named" {
