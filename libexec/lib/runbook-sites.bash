@@ -28,10 +28,18 @@ find_last_pass() {
         integer 0
 }
 
+# find_alert_start SITE: prints a time just before the site's failure, by its alert, which begins up to three minutes later. 0: none fires.
+find_alert_start() {
+    { cx-health alerts --json 2>/dev/null || true; } | jq -r --arg site "$1" '
+        [.alerts[] | select(.name == "service_down").parts[]? | select(.part == $site).since[:19] + "Z" | fromdate - 180] | min' 2>/dev/null |
+        integer 0
+}
+
 # look_at_site NODE SITE SYMPTOM: prints the answer of site-look, with node_id. NODE checks the site, and another host may serve it.
 look_at_site() {
     local since name look problem="no nginx, Apache or other program of the hosts is known to serve it"
     since=$(find_last_pass "$1" "$2")
+    ((since > 0)) || since=$(find_alert_start "$2") # a restart makes the daemon of the checks forget
     for name in "$1" $(cluster_nodes | grep -vxF "$1" || true); do
         # shellcheck disable=SC2016 # expanded on the host
         if ! look=$(CX_REMOTE_TIMEOUT=120 on_node "$name" bash -c 'exec "$(caxton --library)/site-look" "$@"' look "$2" "$since" "$3"); then

@@ -202,7 +202,7 @@ def describe_site($facts):
       + ($look | verdict)
     | .advice += [$program | objects | "read more of its log: \(log_command)"]
     | .screen = [
-        ["worked", ($facts.since | strflocaltime("%F %T") | if $facts.has_worked then "last at \(.); only what came later is shown" else "cx does not know when; what came after \(.) is shown" end)],
+        ["failing", ($facts.since | strflocaltime("%F %T") | if $facts.has_worked then "since about \(.); only what came later is shown" else "cx does not know since when; what came after \(.) is shown" end)],
         (($programs + [$program | objects] | unique_by(.name))[] | ["program", state_text], (.errors | last_distinct(5)[] | ["its log", .[:300]])),
         ($server_lines | map(message) | last_distinct(3)[] | [($route.server | rtrimstr(".service")), .]),
         ($facts.visitors[] | visitor_lines | ["visitors", .]),
