@@ -98,9 +98,12 @@ has_no_warning() { ! warning_of "$1"; }
     on node-1 bash -ec 'postconf -e default_transport=smtp "relayhost=[127.0.0.1]:1"; postfix reload; echo Hello | sendmail you@elsewhere.test' >&2
     wait_until 30 on node-1 bash -c 'postqueue -j | grep -q delay_reason'
     run -0 on node-1 cx-health run-checks postfix --once
-    as_user node-1 'sudo caxton edit services/postfix --merge -' >&2 <<<'checks: {queue: {exec: [/usr/share/cx/services/check-postfix, "0"]}}'
+    as_user node-1 'sudo caxton edit services/postfix --merge -' >&2 <<<'checks: {queue: {exec: [/usr/share/cx/services/check-postfix, "0"], interval: 5s, timeout: 5s}}'
     run --separate-stderr on node-1 cx-health run-checks postfix --once
     assert_json '.services[0].checks[0] | [.status, (.message | test("1 mail is stuck.*Connection refused"))]' '["warning",true]'
+
+    on node-1 postsuper -d ALL
+    wait_until 30 on node-1 cx-health services postfix
 }
 
 sites_are_ok() {
