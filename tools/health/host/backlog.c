@@ -31,6 +31,7 @@ static const struct {
     [BACKLOG_RELEASE] = {"release", "a new release waits: ", "caxton rolling-upgrade --to VERSION",
                          true},
     [BACKLOG_EXCLUDED] = {"excluded", "left out by the policy or a pin: ", NULL, false},
+    [BACKLOG_PHASED] = {"phased", "phased, so apt takes them later: ", NULL, false},
     [BACKLOG_REMARK] = {"remark", "", NULL, false},
 };
 
@@ -105,6 +106,7 @@ typedef struct offer {
     const char *name, *installed, *candidate;
     const char *allowed; /* the best newer version in the allowed sources; NULL: none */
     bool has_newer;      /* in a source that apt would use without a pin */
+    bool is_phased;      /* only some hosts get the candidate so far */
 } offer;
 
 /* Reads the lines of a package, and returns the line after them. The table has the newest version first. */
@@ -133,6 +135,9 @@ static char **read_offer(const backlog *log, char **line, offer *package)
         } else if (word == *line + strlen(" *** ")) {
             version = word;
             priority = strtol(rest, NULL, 10);
+            /* apt 2 and 3 word this alike, unlike what an upgrade says of it. */
+            if (strcmp(version, package->candidate) == 0)
+                package->is_phased = strstr(rest, "(phased ") != NULL;
         } else if (source != NULL && is_newer) {
             package->has_newer |= cx_json_int_or_zero(source, "priority") >= USUAL_PRIORITY;
             if (json_is_true(json_object_get(source, "allowed")) && priority > best) {
@@ -205,6 +210,8 @@ static void decide_update(backlog *log, const offer *package, backlog_reason kee
     else if (is_offered || package->has_newer)
         cx_list_add(&log->names[BACKLOG_EXCLUDED], package->name);
 
+    if (is_wanted && package->is_phased && strcmp(package->allowed, package->candidate) == 0)
+        cx_list_add(&log->phased, package->name);
     if (keeper != BACKLOG_PENDING || (is_offered && !is_wanted))
         pin_version(log, package->name, package->installed);
     else if (is_wanted && strcmp(package->allowed, package->candidate) != 0)
@@ -323,9 +330,14 @@ void backlog_read_simulation(backlog *log, const char *text)
         cx_list_take(&log->updates, cx_format("%s=%s", words.items[1],
                                               words.items[words.items[2][0] == '[' ? 3 : 2]));
     }
-    for (size_t i = 0; i < wanted.count; i++)
-        if (!cx_list_has(&log->names[BACKLOG_PENDING], wanted.items[i]))
-            cx_list_add(&log->names[BACKLOG_KEPT_BACK], wanted.items[i]);
+    for (size_t i = 0; i < wanted.count; i++) {
+        const char *name = wanted.items[i];
+        backlog_reason reason =
+            cx_list_has(&log->phased, name) ? BACKLOG_PHASED : BACKLOG_KEPT_BACK;
+
+        if (!cx_list_has(&log->names[BACKLOG_PENDING], name))
+            cx_list_add(&log->names[reason], name);
+    }
 }
 
 json_t *backlog_report(const backlog *log, const json_t *first_seen, int64_t wall_ms)
@@ -359,6 +371,7 @@ void backlog_free(backlog *log)
         cx_list_free(&log->names[reason]);
     cx_list_free(&log->installed);
     cx_list_free(&log->updates);
+    cx_list_free(&log->phased);
     cx_buffer_free(&log->pins);
     cx_json_free(&log->packages);
     cx_json_free(&log->sources);

@@ -17,6 +17,7 @@ typedef enum backlog_reason {
     BACKLOG_CHOSEN,   /* rolling-upgrade owns the version */
     BACKLOG_RELEASE,  /* a newer cx, which has an upgrade of its own */
     BACKLOG_EXCLUDED, /* by the policy, or by a pin */
+    BACKLOG_PHASED,   /* its source gives it to some hosts first, and may halt it */
     BACKLOG_REMARK,
     BACKLOG_REASONS,
 } backlog_reason;
@@ -26,6 +27,7 @@ typedef struct backlog {
     cx_list names[BACKLOG_REASONS]; /* packages, units or sentences */
     cx_list installed;              /* NAME:ARCHITECTURE */
     cx_list updates;                /* NAME=VERSION that a turn installs, also new packages */
+    cx_list phased;                 /* packages whose update apt may put off */
     cx_buffer pins;                 /* apt_preferences(5) that keep apt to the decision */
     json_t *packages;               /* {NAME: {"source","held"}} */
     json_t *sources;                /* {FILE as apt names it: {"priority","allowed"}} */
