@@ -8,7 +8,7 @@
  *   untouched          directories that get nothing, and lose nothing
  *   aside, all_aside   these files are not put in their place; true: none is
  *   old_dpkg, host     the lost host's /var/lib/dpkg, and the file host.json of its backup
- *   is_other_release   of Debian
+ *   is_other_release   of the system, or another distribution
  *   installed          [FROM, TO], in seconds: when the recovery has installed packages
  *   removed_to         the directory for what the new host has to give up
  *   placed             for a move: the file with the list of placed.h

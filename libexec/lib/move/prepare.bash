@@ -238,6 +238,7 @@ prepare_move() {
     note_prepared
     report_conflicts
     run_steps trial
+    report_unfit_software
     report_refusals
     report_unwritten
     report_unread_settings

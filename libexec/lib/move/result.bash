@@ -7,7 +7,7 @@ source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 # print_move_result: the result is on stdin. The exit status is 1 while something is missing.
 print_move_result() {
     local result
-    result=$(jq -c '{missing: [], notes: [], next: []} + .' | mark_result)
+    result=$(jq -c '{missing: [], notes: [], next: []} + .' | add_systems | mark_result)
     pause_ticker
     if is_for_people; then
         jq -r -f "$lib/move/page.jq" <<<"$result" | fit

@@ -177,10 +177,11 @@ list_units_without_file() {
 
 # report_units_without_file: false if there is none, other than the accepted ones.
 report_units_without_file() {
-    local unit status=1
+    local unit status=1 advice="install its package, or copy its file"
+    if is_no_upgrade; then advice="use a server with $old_system, or install its program from a source that has it for $own_system"; fi
     for unit in $(list_units_without_file); do
         ! is_accepted "unit $unit" || continue
-        add_missing "unit $unit" "it ran on the old host, and has no unit file here" "install its package, or copy its file; then: $recover_line"
+        add_missing "unit $unit" "it ran on the old host, and has no unit file here" "$advice; then: $recover_line"
         status=0
     done
     return "$status"

@@ -12,7 +12,7 @@ list_diversions() {
     local path other package
     [[ -f $kept/work/var/lib/dpkg/diversions ]] || return 0
     while IFS= read -r path && IFS= read -r other && IFS= read -r package; do
-        [[ $package == : ]] || continue
+        [[ $package == : && $path != */os-release ]] || continue
         if ask_old_dpkg --search "$path" 2>/dev/null | cut -d : -f 1 | grep -E "$of_machine" >/dev/null; then continue; fi
         printf '%s\t%s\n' "$path" "$other"
     done <"$kept/work/var/lib/dpkg/diversions"

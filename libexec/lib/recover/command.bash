@@ -89,7 +89,7 @@ make_result() {
          previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes // []),
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
-        add_differences "$directory" | add_repairs "$directory" | add_verdicts
+        add_differences "$directory" | add_repairs "$directory" | add_verdicts | add_systems
 }
 
 # tell_of_terminal: before work that may take hours.

@@ -18,7 +18,7 @@ caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 
-for file in machine places repairs keys address name numbers accounts packages release choices logs flags mounts login firewall \
+for file in machine places repairs keys address name numbers accounts packages system release choices logs flags mounts login firewall \
     units gate drain containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
@@ -76,6 +76,8 @@ look_at_rest() {
     was_rest_on || return 0
     fetch_facts "$facts"
     [[ $(old_value .version) == 1 ]] || give_up invalid "backup $backup_id was made by a newer cx" "install that release on this host"
+    compare_systems
+    if is_other_cpu; then name_packages_for_cpu; fi
     if wants_same_name || ${option[rehearse]}; then option[same_name]=true; fi
     if wants_new_address; then option[new_address]=true; fi
     if ${option[data_only]}; then
@@ -121,7 +123,9 @@ confirm_rest() {
     if has_consent; then
         option[yes]=true
     elif has_rest_backup && [[ ! -e $host_config.recovering ]]; then
+        name_systems
         check_room
+        if ! puts_rest_back && { is_no_upgrade || is_other_cpu; }; then set -- "Go on with this system?${1:+ $1}"; fi
     fi
     if puts_rest_back && ! has_consent; then
         question="Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"
@@ -163,6 +167,7 @@ rebuild_host() {
 finish_host() {
     run_steps units comparison
     if [[ -s $kept/tried ]]; then restore_login; fi # a service's directories may have such files
+    report_unfit_software
     report_refusals
     report_unwritten
     report_old_address

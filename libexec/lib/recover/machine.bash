@@ -27,8 +27,19 @@ keeps_time_source() {
         [[ $(old_value 'any(.ports[]?; . == "123/udp")') == false ]]
 }
 
-# widen_machine: adds the time daemons to both patterns, where they are the machine's.
+# ---- what makes a distribution itself, and what its images bring. Another one has its own.
+
+distribution_packages='ubuntu-.*|(debian|raspbian)-archive-keyring|base-files|update-(manager|notifier)(-.*)?|landscape-common|motd-news-config'
+distribution_packages+='|(python3-)?apport(-.*)?|pollinate|lxd-(installer|agent-loader)|secureboot-db|finalrd|overlayroot|cloud-initramfs-.*'
+distribution_packages+='|sos(report)?|friendly-recovery|(rust|gnu)-coreutils|coreutils-from-.*|sudo-(rs|common)|debian-faq|reportbug|tasksel.*|installation-report'
+distribution_units='ua-.*|ubuntu-.*|apt-news|esm-cache|apport.*|motd-news|update-notifier-.*|pollinate|lxd-(installer|agent)|secureboot-db|finalrd|setvtrgb|dmesg'
+
+# widen_machine: adds those, and the time daemons, to both patterns, where they are the machine's.
 widen_machine() {
+    if is_other_distribution; then
+        of_machine+="|^($distribution_packages)(:.*)?\$"
+        machine_units+="|^($distribution_units)[.][a-z]+\$"
+    fi
     keeps_time_source || return 0
     of_machine+="|^($time_daemons)(:.*)?\$"
     machine_units+="|^($time_daemons|chronyd|chrony-wait|ntpsec-.*)[.][a-z]+\$"

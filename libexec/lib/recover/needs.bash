@@ -139,12 +139,17 @@ judge_needs() {
     done <"$scratch/wanted" >"$scratch/lacks-$1"
 }
 
-# report_lacks NAME: false if the service need not wait for anything.
+# report_lacks NAME: false if the service need not wait for anything. What apt can install on another system is there by now.
 report_lacks() {
-    [[ -s $scratch/lacks-$1 ]] && jq -cse --arg line "$recover_line" 'select(all(.optional) | not)
+    local advice=""
+    if puts_rest_back && is_no_upgrade; then
+        advice="use a server with $old_system, or install that from a source that has it for $own_system; then: $recover_line (--force tries without)"
+    fi
+    [[ -s $scratch/lacks-$1 ]] && jq -cse --arg line "$recover_line" --arg advice "$advice" 'select(all(.optional) | not)
         | {what: "service \(.[0].service)", reason: "this host lacks \(map(.reason) | join(", "))",
            command: ([(map(select(.kind == "package").command | ltrimstr("sudo apt install ")) | select(length > 0)
-                      | "sudo apt install \(join(" "))"), $line] | join(" && "))}' "$scratch/lacks-$1" >>"$scratch/missing"
+                      | "sudo apt install \(join(" "))"), $line] | join(" && "))} as $lack
+        | if $advice != "" and any(.kind == "package") then $lack + {command: $advice} else $lack end' "$scratch/lacks-$1" >>"$scratch/missing"
 }
 
 # list_lacks: prints those of all services as one list, the packages first.

@@ -130,11 +130,11 @@ put_source() {
     fi
 }
 
-# add_source FILE: gives this host the sources of an old file, other than Debian's own. An upgrade changes their release.
+# add_source FILE: gives this host the sources of an old file, other than its system's own. They get this host's release and CPU.
 add_source() {
     local old=$kept/work$1 path=$1
     awk -v old="$(old_value .release.codename)" -v new="$(own_codename)" -v own="$(old_value '[.own_sources[].uri] | unique | join(" ")')" \
-        -f "$lib/recover/foreign-sources.awk" "$old" >"$scratch/source"
+        -v old_cpu="$(old_value '.architecture // ""')" -v new_cpu="$(dpkg --print-architecture)" -f "$lib/recover/foreign-sources.awk" "$old" >"$scratch/source"
     if ! cmp -s "$old" "$scratch/source" || [[ $1 == /etc/apt/sources.list ]] || { [[ -e $1 ]] && ! cmp -s "$old" "$1"; }; then
         path=/etc/apt/sources.list.d/recovered-${1##*/}
     fi
@@ -145,7 +145,7 @@ add_source() {
     if [[ $path != "$1" ]]; then note_path_aside "$1"; fi
 }
 
-# widen_own_sources: adds the parts of Debian that the old host used and this one lacks, such as contrib, at this host's mirror.
+# widen_own_sources: adds the parts of the distribution that the old host used and this one lacks, such as contrib, at this host's mirror.
 widen_own_sources() {
     local codename targets suite component uri key
     codename=$(own_codename)
@@ -161,8 +161,60 @@ widen_own_sources() {
         | unique[] | select(test("^[-a-z]+ [-a-z]+$"))' --arg new "$codename")
 }
 
+# is_answering list|sources: apt can read the source on stdin, which has that form. This host's lists stay as they are.
+is_answering() {
+    local trial=$kept/work/source-trial
+    rm -rf "$trial"
+    mkdir -p "$trial"/{parts,lists/partial}
+    cat >"$trial/parts/source.$1"
+    quietly on_network timeout 2m apt-get update --error-on=any -o Dir::Etc::SourceList=/dev/null -o "Dir::Etc::SourceParts=$trial/parts" \
+        -o "Dir::State::Lists=$trial/lists" -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache=
+}
+
+# switch_silent_entries_off FILE: makes a comment of each source in it that does not answer.
+switch_silent_entries_off() {
+    local entry address separator=$'\n' text=""
+    if [[ $1 == *.sources ]]; then separator=""; fi
+    while IFS= read -rd '' entry; do
+        address=$(grep -v '^\s*#' <<<"$entry" | grep -oE '[a-z+]+:/[^ ]*' | head -n 1 | sed -E 's,//[^/]*@,//,') || true
+        if [[ -n $address ]] && ! is_answering "${1##*.}" <<<"$entry"; then
+            entry="# ${entry//$'\n'/$'\n'# }"
+            add_note "The source $address does not answer for $own_system on this CPU, so it is switched off in $1. Its packages get no updates."
+        fi
+        text+=$entry$'\n'
+        [[ -n $separator ]] || text+=$'\n'
+    done < <(awk -v RS="$separator" '{printf "%s%c", $0, 0}' "$1")
+    if [[ $(<"$1") != "$(printf %s "$text")" ]]; then printf %s "$text" >"$1"; fi
+}
+
+# switch_silent_sources_off: after the files and packages, which a source may need. One that has nothing for this system would make
+# each `apt-get update` fail.
+switch_silent_sources_off() {
+    local old path
+    is_other_release || is_other_cpu || return 0
+    for old in "$kept"/work/etc/apt/sources.list{,.d/*.list,.d/*.sources}; do
+        path=/etc/apt/sources.list.d/recovered-${old##*/}
+        if [[ ! -f $path ]] && ! is_path_aside "${old#"$kept/work"}"; then path=${old#"$kept/work"}; fi
+        if [[ -f $old && -f $path ]]; then switch_silent_entries_off "$path"; fi
+    done
+}
+
+# set_distribution_aside: keeps the keys and pins of another distribution from this host's apt.
+set_distribution_aside() {
+    local path names
+    names=$(old_value '.release | .id, .codename | select(. != "")')
+    for path in "$kept"/work/etc/apt/{trusted.gpg.d/*,preferences,preferences.d/*}; do
+        [[ -f $path ]] || continue
+        if grep -qiF -- "$names" <<<"${path##*/}" || { [[ $path != */trusted.gpg.d/* ]] && grep -i '^Pin:' "$path" | grep -iF -- "$names" >/dev/null; }; then
+            note_path_aside "${path#"$kept/work"}"
+            rm "$path"
+        fi
+    done
+}
+
 add_sources() {
     local path name
+    if is_other_distribution; then set_distribution_aside; fi
     for path in /etc/apt/{keyrings,trusted.gpg,trusted.gpg.d,auth.conf,auth.conf.d,preferences,preferences.d}; do
         if [[ -e $kept/work$path ]]; then cp -an "$kept/work$path" /etc/apt || true; fi # some versions of cp fail for what is there
     done
@@ -170,8 +222,8 @@ add_sources() {
         [[ $path == /* && ! -e $path ]] || continue
         if [[ -f $kept/work$path ]]; then cat "$kept/work$path"; else old_value '.keys[$path] // ""' --arg path "$path" | base64 -d; fi |
             (umask 022 && install -D -m 0644 /dev/stdin "$path")
-    done < <(cat "$kept"/work/etc/apt/sources.list{,.d/*} 2>/dev/null | grep -oiP '^[^#]*signed-by[=:] *\K/[^] ,]+' | grep -v /debian-archive-)
-    [[ -e $kept/work/has-sources ]] || widen_own_sources
+    done < <(cat "$kept"/work/etc/apt/sources.list{,.d/*} 2>/dev/null | grep -oiP '^[^#]*signed-by[=:] *\K/[^] ,]+' | grep -vE '/(debian|ubuntu)-archive-')
+    if [[ ! -e $kept/work/has-sources ]] && ! is_other_distribution; then widen_own_sources; fi
     touch "$kept/work/has-sources"
     for path in "$kept"/work/etc/apt/sources.list{,.d/*.list,.d/*.sources}; do
         if [[ -f $path ]]; then add_source "${path#"$kept/work"}"; fi
@@ -199,13 +251,18 @@ rebuild_package() {
     rm -rf "$tree"
 }
 
+# fits_cpu NAME: the saved files of that package can be used here.
+fits_cpu() {
+    ! is_other_cpu || [[ $(ask_old_dpkg --show --showformat '${Architecture}' -- "$1" 2>/dev/null) == all ]]
+}
+
 # choose_package NAME VERSION auto|chosen|held IS_SAVED: prints the word for apt, if there is one. A package that the team has chosen
 # comes in the version that has written its data, where a source has that.
 choose_package() {
     local newest=${candidates[$1]-}
     if [[ $3 != auto && " ${versions[$1]-} " == *" $2 "* ]]; then
         echo "$1=$2"
-    elif $4 && { [[ -z $newest || $3 == held ]] || dpkg --compare-versions "$newest" lt "$2"; } && ! { $is_other && [[ $3 == auto ]]; }; then
+    elif $4 && fits_cpu "$1" && { [[ -z $newest || $3 == held ]] || dpkg --compare-versions "$newest" lt "$2"; } && ! { $is_other && [[ $3 == auto ]]; }; then
         rebuild_package "$1" </dev/null || true
     elif [[ -n $newest ]]; then
         echo "$1"
@@ -304,6 +361,7 @@ finish_packages() {
     if [[ -n $(list_lacking_packages) ]]; then install_wanted; fi
     quietly dpkg --configure --pending --force-conf{def,old} || true
     allow_starts
+    switch_silent_sources_off
     mark_packages
     add_overrides
     choose_alternatives
@@ -311,8 +369,8 @@ finish_packages() {
     if [[ -z $names ]]; then
         note_step_done "all packages"
     elif is_other_release; then
-        names=$(without_renamed_packages <<<"$names" | paste -sd ' ')
-        [[ -z $names ]] || add_note "This release of Debian lacks these packages, or has them under other names: $names"
+        names=$(without_renamed_packages <<<"$names" | { grep -vFx -f <(! is_no_upgrade || list_needed_absent_packages) || true; } | paste -sd ' ')
+        [[ -z $names ]] || add_note "$own_system lacks these packages, or has them under other names: $names"
         note_step_done "all packages"
     elif ! is_rest_given_up; then
         add_missing packages "these can't be installed (see $kept/packages.log): $(paste -sd ' ' <<<"$names")" \

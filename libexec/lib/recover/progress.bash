@@ -32,7 +32,7 @@
 #   disks              {PATH: ready or attached}, as each further disk was first seen
 #   filled_mounts      where this recovery has mounted something that has data
 #   installed          [start, end] of the installation of the packages
-#   sources_aside      the old sources of apt and of the time that are not restored in their place
+#   sources_aside      the old sources, keys and pins of apt, and the sources of the time that are not restored in their place
 #   refused, told      {PATH: reason} for settings that would lock the caller out, and the paths that a result has shown
 #   lost_owners        [{name, serial}] of the owners' certificates that cx had left on the lost host
 #   previous, notes    for the result
@@ -258,6 +258,7 @@ list_filled_mounts() { jq -r '.filled_mounts[]?' "$recovering"; }
 note_installation_begun() { change_progress '.installed[0] //= now'; }
 note_installation_ended() { change_progress '.installed[1] = now'; }
 note_path_aside() { change_progress '.sources_aside = (.sources_aside + [$name] | unique)' "$1"; }
+is_path_aside() { ask_progress 'any(.sources_aside[]?; . == $name)' "$1"; }
 
 are_sshd_settings_judged() { is_entry_done "settings of sshd"; }
 note_sshd_settings_judged() { set_entry_done "settings of sshd"; }

@@ -1,4 +1,4 @@
-# recover/release.bash: the settings of the lost host that a newer release of Debian does not read; sourced by recover/host.bash.
+# recover/release.bash: the settings of the lost host that another release does not read; sourced by recover/host.bash.
 # Only a person can carry them over, since a program's settings change their meaning between its versions.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq, awk and dpkg have their own variables
@@ -81,9 +81,9 @@ describe_unread_settings() {
 
 describe_unread_setting() { # PATH PLACE
     if [[ -n $2 ]]; then
-        echo "This release of Debian does not read $1: carry your settings over to $2."
+        echo "$own_system does not read $1: carry your settings over to $2."
     else
-        echo "You have changed $1, which no package of this release of Debian has. Check whether anything reads it."
+        echo "You have changed $1, which no package of $own_system has. Check whether anything reads it."
     fi
 }
 
@@ -93,7 +93,7 @@ report_unread_settings() {
     has_release_changed || return 0
     while IFS=$'\t' read -r path place; do
         if [[ -n $place ]]; then
-            add_missing "file $path" "it has your settings, and this release of Debian reads $place instead" \
+            add_missing "file $path" "it has your settings, and $own_system reads $place instead" \
                 "on this server, carry them over to ${place@Q}; or remove ${path@Q} here if you don't need them there"
         else
             add_note "$(describe_unread_setting "$path" "")"

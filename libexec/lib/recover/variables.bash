@@ -57,6 +57,12 @@ export -n facts=""          # host.json, or its draft
 #   unconfirmed  it waits, because nobody can be asked
 export -n rest_mode=none
 
+# ---- the systems of both hosts (system.bash)
+
+export -n systems=""                  # `systems` of the result
+export -n old_system="" own_system="" # such as "Debian 13"
+export -n system_differences=""       # the words of systems.differences
+
 # ---- these get their values, and are explained, in the file that is named
 
 export -n kept caller                                      # host.bash
