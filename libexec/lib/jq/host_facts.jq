@@ -14,6 +14,7 @@
 #   worked       the sites and checks that have worked in the last day: see what_works.jq
 #   logs         {path, user, group, mode} of the logs that a recovery makes anew, empty
 #   flags        {PATH: "i", "a" or "ia"}, of chattr
+#   snap_state   {snaps, connections}: see snaps.jq. Earlier releases have none
 #   containers   and all that belongs to them: see container_facts.jq
 #   left_out     swap, and Docker's own state
 #   inventory    {KIND: {NAME: VALUE}} of texts: what is there, for recover/compare.jq. A kind that was looked for is never absent
@@ -57,7 +58,7 @@ def lasting_ports($running):
     map((.[2] / "/") as $groups
         | select(.[2] == "" or $groups[-1] == "init.scope" or ($groups[-1] // "" | startswith("docker-"))
             or any($groups[] | select(test("^(cron|cx-.*|caxton.*|networking|ifup@.*|dhcpcd|NetworkManager|systemd-.*)\\.service$") | not);
-                   IN($running[] | sub("^.*/"; "")) or IN("docker.service", "ssh.service")))
+                   IN($running[] | sub("^.*/"; "")) or IN("docker.service", "snap.docker.dockerd.service", "ssh.service")))
         | "\(.[1])/\(.[0])") | unique;
 
 # ---- the inventory
@@ -134,6 +135,7 @@ def no_things:
     logs: (all_of("log") | map({path: .[4], user: .[1], group: .[2], mode: .[3]}) | sort_by(.path)),
     flags: (all_of("flag") | sort | to_object(.[0]; .[1])),
     worked: $objects.worked,
+    snap_state: $objects.snap_state,
     left_out: words("left_out"),
     notes: words("note"),
     problems: (all_of("problem") | map({name: .[0], reason: .[1]}))
@@ -142,6 +144,7 @@ def no_things:
     + (all_of("has") | group_by(.[0]) | to_object(.[0][0]; group_by(.[1]) | to_object(.[0][1]; map(.[2] // "") | unique | join(" "))))
     + {name: {"host name": (.hostname // "")},
        package: (.packages | to_object(.name; if .is_auto then "automatic" else "chosen" end)),
+       snap: (.snap_state.snaps // [] | to_object(.name; .revision)),
        unit: (all_of("detail") | to_object(.[0]; unit_value)),
        port: ($ports | sort_by(port_value) | to_object("\(.[1])/\(.[0])"; port_value)),
        mount: ($mounts | to_object(.path; mount_value(words("unit_mount"))))}

@@ -109,7 +109,7 @@ def judge_name($host):
 
 # A disk that is not mounted is only a note: put_files_back waits for it, unless it was told to do without.
 def judge_mount($host):
-    if .name | test("^/(boot|efi)(/|$)") then empty
+    if .name | test("^/(boot|efi|snap|var/snap|var/lib/snapd)(/|$)") then empty
     elif .is then detail
     elif .was | startswith("fstab") then
         lack("the lost host had \(.was | ltrimstr("fstab ")) there"; "take its line from \($host.kept)/old/etc/fstab, and mount it")
@@ -221,6 +221,7 @@ def judge($host):
     elif .kind == "sudo" then judge_sudo($host)
     elif .kind == "sshd" then judge_sshd($host)
     elif .kind == "package" then judge_package($host)
+    elif .kind == "snap" then detail # snaps.bash reports one that is lacking
     elif .kind == "debconf" then judge_answer($host)
     elif .kind == "resolver" and .is then detail
     else note end;

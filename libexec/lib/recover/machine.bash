@@ -36,6 +36,7 @@ distribution_units='ua-.*|ubuntu-.*|apt-news|esm-cache|apport.*|motd-news|update
 
 # widen_machine: adds those, and the time daemons, to both patterns, where they are the machine's.
 widen_machine() {
+    if ${option[rehearse]:-false}; then machine_units+='|^snap[.]'; fi # its copy can mount no snap
     if is_other_distribution; then
         of_machine+="|^($distribution_packages)(:.*)?\$"
         machine_units+="|^($distribution_units)[.][a-z]+\$"

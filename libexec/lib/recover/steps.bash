@@ -117,6 +117,7 @@ replace_storage_key      cluster  own     -        -               replace a ref
 hold_units               host     folded  -        -               keep cron and the units off
 install_packages         host     own     -        -               install the packages
     keeps packages until .packages, .inventory.diversion                 # those that apt can install before the files are back
+install_snaps            host     folded  -        -               install the snaps
 
 [files]  # in the same case. A move may fetch the files of the services beside these
 put_files_back           host     own     -        -               put the files back

@@ -116,6 +116,7 @@ report_foreign_images() {
 # report_unfit_software: in each run, once the files of the services are back, too.
 report_unfit_software() {
     if ! puts_rest_back || ! are_rest_files_back || is_rest_given_up || is_dry_run; then return 0; fi
+    report_snaps
     if is_no_upgrade; then report_needed_absent_packages; fi
     if is_other_cpu; then
         report_foreign_programs

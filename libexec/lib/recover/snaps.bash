@@ -1,0 +1,106 @@
+# recover/snaps.bash: installs the snaps of a lost host, and names those that have not come back; sourced by recover/host.bash.
+#
+# snapd's state is the machine's (machine.def), so the new image keeps its own snaps. Those of the team are installed anew, and their
+# data comes back as files. $kept/work/snaps.json has what jq/snaps.jq finds in the lost host's state.
+# shellcheck shell=bash
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+snapd_directory=/var/lib/snapd
+
+# read_snap_state FILE
+read_snap_state() {
+    { cat "$1" 2>/dev/null || echo '{}'; } | jq -c -L "$lib/jq" 'include "snaps"; snap_facts'
+}
+
+# list_old_snaps: prints the fields of each that is not a provider's agent, and then its revision on this host, if it is here.
+# The store installs what a snap needs, so a base counts only if it came from a file.
+list_old_snaps() {
+    jq -r --slurpfile own <(read_snap_state "$snapd_directory/state.json") --arg machine "$(machine_pattern units)" '
+        .snaps[] | select(.type == "app" or (.type != "kernel" and .type != "gadget" and (.revision | startswith("x"))))
+        | select("snap.\(.name).any.service" | test($machine) | not) | .name as $name
+        | [.name, .type, .revision, .channel, .mode, first($own[0].snaps[] | select(.name == $name).revision) // ""] | join("\u001f")' "$kept/work/snaps.json"
+}
+
+# list_lacking_connections: prints those of the team's snaps.
+list_lacking_connections() {
+    jq -r --slurpfile own <(read_snap_state "$snapd_directory/state.json") --arg names "$(list_old_snaps | cut -d $'\x1f' -f 1)" '
+        (.connections - $own[0].connections)[] | select(IN(split(":")[0]; ($names / "\n")[]))' "$kept/work/snaps.json"
+}
+
+# ---- installing
+
+# install_snap NAME REVISION CHANNEL MODE [OWN_REVISION]: the data of a snap is below the number of its revision, which another CPU lacks.
+install_snap() {
+    local file=$snapd_directory/snaps/$1_$2.snap verb=${5:+refresh} options=(${3:+"--channel=$3"} ${4:+"$4"})
+    if [[ $2 == x* ]]; then
+        fetch_files "$kept/work/snap" '{only: [$file]}' --arg file "$file" || return
+        quietly timeout 15m snap install --dangerous ${4:+"$4"} "$kept/work/snap$file"
+    elif is_other_cpu || ! quietly timeout 15m snap "${verb:-install}" "--revision=$2" "${options[@]}" "$1"; then
+        quietly timeout 15m snap install "${options[@]}" "$1"
+    fi
+}
+
+# note_old_snaps: false if the lost host had no snapd.
+note_old_snaps() {
+    [[ $(old_value 'any(.packages[]; .name == "snapd")') == true ]] || return
+    choose_backup "$rest"
+    if [[ $(old_value .snap_state) != null ]]; then
+        old_value .snap_state >"$kept/work/snaps.json"
+    else
+        fetch_files "$kept/work/snap" '{only: [$file]}' --arg file "$snapd_directory/state.json" || true # snapd may never have run
+        read_snap_state "$kept/work/snap$snapd_directory/state.json" >"$kept/work/snaps.json"
+    fi
+}
+
+# install_snaps: a step before the files, because snapd deletes the data of a snap whose installation fails. report_snaps names what has failed.
+install_snaps() {
+    local name type revision channel mode own plug slot
+    ! is_planned || return 0
+    if ! note_old_snaps || [[ -z $(list_old_snaps) ]] || ${option[rehearse]} || ! quietly systemctl start snapd.socket snapd.service; then
+        outcome=skipped
+        return
+    fi
+    quietly timeout 5m snap wait system seed.loaded || true # each installation says so
+    while IFS=$'\x1f' read -r name type revision channel mode own; do
+        if [[ -z $own && ! -e /var/snap/$name/$revision ]] || [[ -n $own && $own != "$revision" && $revision != x* && $type == app ]]; then
+            install_snap "$name" "$revision" "$channel" "$mode" "$own" </dev/null || true
+        fi
+    done < <(list_old_snaps)
+    while read -r plug slot; do quietly timeout 5m snap connect "$plug" "$slot" || true; done < <(list_lacking_connections)
+    rm -rf "$kept/work/snap"
+    hold_units
+    add_note "What you had told snaps with \`snap set\` does not come back. It is in $kept/old$snapd_directory/state.json."
+}
+
+# ---- what has not come back
+
+# has_stranded_data NAME REVISION: there is data of a revision that snapd does not keep here.
+has_stranded_data() {
+    [[ ! -e $snapd_directory/snaps/$1_$2.snap && -n $(ls -A "/var/snap/$1/$2" 2>/dev/null) ]]
+}
+
+report_snaps() {
+    local name type revision channel mode own command connection
+    [[ -s $kept/work/snaps.json && -n $(list_old_snaps) ]] || return 0
+    if ${option[rehearse]}; then
+        add_note "A rehearsal installs no snaps, so these were not tried: $(list_old_snaps | cut -d $'\x1f' -f 1 | name_some)."
+        return
+    fi
+    while IFS=$'\x1f' read -r name type revision channel mode own; do
+        command="sudo snap install ${channel:+--channel=$channel }${mode:+$mode }$name"
+        if [[ $revision == x* ]]; then command="sudo snap install --dangerous ${mode:+$mode }$kept/old$snapd_directory/snaps/${name}_$revision.snap"; fi
+        if [[ $revision == x* ]] && is_other_cpu; then command="build it for this CPU, and install it with sudo snap install --dangerous FILE"; fi
+        if [[ -z $own && $type == app ]]; then
+            type -P snap >/dev/null || command="sudo apt install snapd && $command"
+            add_unfit "snap $name" "the lost host had it, and it is not installed here (see $kept/packages.log)" "$command"
+        elif [[ -n $own && $own != "$revision" ]] && has_stranded_data "$name" "$revision"; then
+            add_unfit "snap $name" "it has the revision $own here, and its data is in /var/snap/$name/$revision" \
+                "stop it, copy the data with sudo cp -a /var/snap/$name/$revision/. /var/snap/$name/$own, start it, and remove the old directory"
+        fi
+    done < <(list_old_snaps)
+    while IFS= read -r connection; do
+        add_unfit "snap connection $connection" "the lost host had it" "sudo snap connect $connection"
+    done < <(list_lacking_connections)
+}
