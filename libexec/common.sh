@@ -268,6 +268,11 @@ need_host() {
 
 # ---- tools
 
+# has_docker_pid: Docker runs, from a package or from its snap. A question would start one that somebody has stopped.
+has_docker_pid() {
+    [[ -e /run/docker.pid || -e /run/snap.docker/docker.pid ]]
+}
+
 # find_tools FOLDER: puts the tools and scripts that belong to FOLDER first in PATH. FOLDER: a checkout with a folder build
 # ($CX_BUILD: another one), or PREFIX/share/cx of an installation; as an absolute path without links.
 find_tools() {
@@ -275,6 +280,7 @@ find_tools() {
     [[ $build == /* ]] || build=$PWD/$build
     [[ ! -x ${1%/*/*}/bin/cx-node ]] || PATH=${1%/*/*}/bin:$PATH # PREFIX/bin
     [[ ! -d $build ]] || PATH=$build:$PATH
+    [[ ! -d /snap/bin ]] || PATH+=:/snap/bin # Docker may come from its snap
     # What a checkout has in libexec is installed as scripts.
     if [[ -d $1/libexec ]]; then PATH=$1/libexec:$PATH; else PATH=$1/scripts:$PATH; fi
     export PATH

@@ -124,7 +124,7 @@ ask_for_containers() {
 }
 
 is_docker_running() {
-    [[ -e /run/docker.pid ]] && type -P docker >/dev/null
+    [[ -e /run/docker.pid || -e /run/snap.docker/docker.pid ]] && type -P docker >/dev/null
 }
 
 # ---- Podman
@@ -174,7 +174,7 @@ list_containers() {
     list_podman
     if is_docker_running; then
         cached containers "$EPOCHREALTIME" ask_for_containers
-    elif type -P dockerd >/dev/null; then
+    elif type -P dockerd >/dev/null || [[ -L /snap/bin/docker ]]; then
         cat "$cache/containers" 2>/dev/null || record docker /var/lib/docker
     fi
 }

@@ -41,7 +41,7 @@ measure_left_out() {
 
 # measure_containers: what they have written outside of their volumes. Podman's storage is saved whole.
 measure_containers() {
-    [[ -e /run/docker.pid ]] || return 0
+    has_docker_pid || return 0
     docker ps --all --quiet | xargs -r timeout 60 docker container inspect --size |
         jq -c '.[] | select(.SizeRw > 0) | {what: "what the container \(.Name[1:]) has written outside of its volumes", bytes: .SizeRw}' ||
         echo '{"what": "what containers have written outside of their volumes", "bytes": null}'

@@ -176,7 +176,7 @@ try_dump() {
 meet_needs() {
     local name
     ! is_planned || return 0
-    if type -P dockerd >/dev/null && are_rest_files_back; then make_docker_objects empty; fi
+    if has_docker && are_rest_files_back; then make_docker_objects empty; fi
     for name in $(list_saved_services); do
         is_part_back "$name" files || continue
         read_needs "$name"
@@ -199,7 +199,7 @@ try_dumps() {
         return
     fi
     if has_all_files; then report_units_without_file || true; fi
-    if type -P dockerd >/dev/null && are_rest_files_back; then make_docker_objects . --argjson for_drill true; fi
+    if has_docker && are_rest_files_back; then make_docker_objects . --argjson for_drill true; fi
     for name in $(list_saved_services); do
         if is_part_back "$name" files && ! grep -qF '"optional":false' "$scratch/lacks-$name" && has_component "$name" streams; then try_dump "$name"; fi
     done

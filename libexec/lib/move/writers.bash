@@ -8,7 +8,7 @@ source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 # Logins, routes, mounts, the firewall, the clock and the logs need these.
 lasting_units='^(sshd-.*|dropbear|frr|bird6?|firewalld|fail2ban|crowdsec.*|sssd.*|nslcd|nscd|winbind|polkit|autofs|rpcbind|rpc-.*|auditd|rsyslog|syslog(-ng)?|chrony|ntpsec|ntp|openntpd)[.]'
-engine_units='^(docker|containerd|podman)[.](service|socket)$'
+engine_units='^(docker|snap[.]docker[.]dockerd|containerd|podman)[.](service|socket)$'
 cron_units='^(cron|atd|anacron)[.]service$'
 
 # ---- finding
@@ -62,7 +62,7 @@ describe_units() {
 }
 
 describe_containers() {
-    if [[ -e /run/docker.pid ]]; then docker ps --quiet | xargs -r docker container inspect | jq -c '.[] | .engine = "docker"'; fi
+    if has_docker_pid; then docker ps --quiet | xargs -r docker container inspect | jq -c '.[] | .engine = "docker"'; fi
     if pgrep -xu root conmon >/dev/null; then podman ps --quiet | xargs -r podman container inspect | jq -c '.[] | .engine = "podman"'; fi
 }
 

@@ -5,6 +5,25 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+docker_snap_unit=snap.docker.dockerd.service
+
+has_docker() {
+    type -P dockerd >/dev/null || [[ -L /snap/bin/docker ]]
+}
+
+release_docker() {
+    release_units docker.{service,socket} containerd.service "$docker_snap_unit"
+}
+
+# start_docker: the unit of its snap does not wait until it answers.
+start_docker() {
+    if [[ -L /snap/bin/docker ]] && ! type -P dockerd >/dev/null; then
+        systemctl start "$docker_snap_unit" && poll "$timeout" docker info
+    else
+        systemctl start docker.service
+    fi
+}
+
 # ---- images
 
 # pull_image DIGEST NAME…: by now a name may stand for a newer image, which would change the data for good.
@@ -90,14 +109,14 @@ restore_image_names() {
 fetch_images() {
     local name reason
     step_has_work images || return 0
-    if [[ $(old_value '.images | length') == 0 ]] || ! type -P dockerd >/dev/null || ! are_rest_files_back; then
+    if [[ $(old_value '.images | length') == 0 ]] || ! has_docker || ! are_rest_files_back; then
         outcome=skipped
         return
     fi
     : >"$scratch/lacking-images"
-    release_units docker.{service,socket} containerd.service
+    release_docker
     if ${option[rehearse]}; then with_docker_online get_images; fi
-    systemctl start docker.service || true # each pull says so
+    start_docker || true # each pull says so
     ${option[rehearse]} || get_images
     while IFS=$'\t' read -r name reason; do
         add_missing "image $name" "$reason" "let Docker reach its registry; then: $recover_line"
@@ -180,8 +199,8 @@ make_container() {
 make_docker_objects() {
     local object
     [[ $(old_value '.containers + .networks + .volumes | length') != 0 ]] || return 0
-    release_units docker.{service,socket} containerd.service
-    systemctl start docker.service 2>/dev/null || return 0
+    release_docker
+    start_docker 2>/dev/null || return 0
     make_networks
     while IFS= read -r object; do make_absent volume "$object"; done < <(list_absent volume)
     while IFS= read -r object; do make_container "$object" </dev/null || true; done < <(list_planned "select(.is_early) | $1" "${@:2}")

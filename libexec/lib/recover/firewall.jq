@@ -3,6 +3,8 @@
 # A host is its host.json. The kind `reach` of its inventory has {"PORT/PROTOCOL FAMILY": open, shut or unknown}, as firewall/reach
 # has found it. The port `other` is one that nobody uses.
 
+def is_docker: IN("docker.service", "snap.docker.dockerd.service");
+
 def port_of: split(" ")[0];
 def family_of: split(" ")[1];
 def by_number: unique | sort_by(split("/")[0] | tonumber? // 0);
@@ -57,8 +59,8 @@ def plan_ufw($machine_units; $has_nftables):
              is_database: ($old | is_database($port)), owner: ($old | owner_of($port))})
        | sort_by(.port | split("/")[0] | tonumber)) as $all
     | {ports: ($all | map(select(.is_open and (.is_database | not)) | {port, family})),
-       databases: ($all | map(select(.is_open and .is_database and .owner != "docker.service").port)),
-       restricted: ($all | map(select((.is_open or (.owner | IN("docker.service", "ssh.service"))) | not).port)),
+       databases: ($all | map(select(.is_open and .is_database and (.owner | is_docker | not)).port)),
+       restricted: ($all | map(select((.is_open or (.owner | is_docker or . == "ssh.service")) | not).port)),
        links: ([.addresses[] | select(.is_own | not).interface | sub("^br-[0-9a-f]{12}$"; "br-+")] | unique)};
 
 # ---- the comparison

@@ -282,7 +282,7 @@ do_load() {
     parse_database "$@"
     if [[ $engine == docker ]]; then
         command -v docker >/dev/null || fail "this host lacks Docker: sudo apt install docker.io docker-cli docker-compose" 69
-        systemctl start docker.service || true
+        systemctl start docker.service 2>/dev/null || systemctl start snap.docker.dockerd.service 2>/dev/null || true # the next command says why
     fi
     if [[ -z $project && -n $unit ]]; then container=$service switch_container start; fi # only then does the container exist
     IFS= read -r first || true

@@ -56,7 +56,8 @@ json_t *docker_inspect_containers(int root_fd, const json_t *wanted)
     size_t i;
 
     /* A request would start a Docker that somebody has stopped. */
-    if (faccessat(root_fd, "run/docker.pid", F_OK, 0) < 0)
+    if (faccessat(root_fd, "run/docker.pid", F_OK, 0) < 0 &&
+        faccessat(root_fd, "run/snap.docker/docker.pid", F_OK, 0) < 0)
         return NULL;
     list = ask_docker(root_fd, "/containers/json?all=1", deadline_ms);
     if (!json_is_array(list))

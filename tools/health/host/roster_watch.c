@@ -123,7 +123,9 @@ static void look_at_containers(roster_watch *watch)
     json_t *value;
 
     /* While Docker is away, its containers stay as they were. They go when it is disabled or removed. */
-    if (found == NULL && json_object_get(watch->properties, "docker.service") != NULL) {
+    if (found == NULL &&
+        (json_object_get(watch->properties, "docker.service") != NULL ||
+         json_object_get(watch->properties, "snap.docker.dockerd.service") != NULL)) {
         roster_excuse(&watch->containers);
         return;
     }
