@@ -31,6 +31,17 @@ END
     assert_json .by_number '["/srv/shop/data","/var/lib/docker/volumes"]'
 }
 
+@test "host facts: the inventory has the snaps of snapd's state, bases first, with the connections that a person has made" {
+    run -0 facts_of < <(jq -c -L "$CX_ROOT/libexec/lib/jq" 'include "snaps"; {snap_state: snap_facts}' <<'END'
+        {"data": {"snaps": {"certbot": {"type": "app", "active": true, "current": "4000", "channel": "latest/stable", "classic": true},
+                            "core24": {"type": "base", "active": true, "current": "9"}, "$(id)": {"active": true, "current": "1"}},
+                  "conns": {"certbot:plugin dns:certbot": {}, "certbot:home core:home": {"auto": true}}}}
+END
+    )
+    assert_json .inventory.snap '{"core24":"9","certbot":"4000"}'
+    assert_json '.snap_state | [.snaps[-1] | .channel, .mode] + .connections' '["latest/stable","--classic","certbot:plugin dns:certbot"]'
+}
+
 @test "host facts: a port that was opened in tmux belongs to a login" {
     run -0 facts_of <<<'port|tcp|3000|/user.slice/user-1000.slice/user@1000.service/tmux-spawn-5f1c.scope|0.0.0.0'
     assert_json .inventory.port '{"3000/tcp":"public login"}'

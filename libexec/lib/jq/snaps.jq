@@ -2,11 +2,12 @@
 
 def is_word: type == "string" and test("\\A[a-z0-9][-A-Za-z0-9_.:/]*\\z");
 
-# Lists {name, type, revision, channel, mode}, with what others need first. A revision such as x1 was installed from a file.
+# Lists {name, type, revision, channel, mode, is_active}, with what others need first.
+# A revision such as x1 was installed from a file.
 def snaps:
-    [.data.snaps // {} | to_entries[] | select(.value.active) | .key as $name | .value
+    [.data.snaps // {} | to_entries[] | select(.value.current) | .key as $name | .value
      | {$name, type: (.type // "app"), revision: (.current | tostring), channel: (.channel | select(is_word) // ""),
-        mode: (if .classic then "--classic" elif .devmode then "--devmode" else "" end)}
+        mode: (if .classic then "--classic" elif .devmode then "--devmode" else "" end), is_active: (.active == true)}
      | select(all(.name, .type, .revision; is_word))]
     | sort_by([.type == "app", .type != "snapd"]);
 

@@ -20,7 +20,8 @@ list_old_snaps() {
     jq -r --slurpfile own <(read_snap_state "$snapd_directory/state.json") --arg machine "$(machine_pattern units)" '
         .snaps[] | select(.type == "app" or (.type != "kernel" and .type != "gadget" and (.revision | startswith("x"))))
         | select("snap.\(.name).any.service" | test($machine) | not) | .name as $name
-        | [.name, .type, .revision, .channel, .mode, first($own[0].snaps[] | select(.name == $name).revision) // ""] | join("\u001f")' "$kept/work/snaps.json"
+        | [.name, .type, .revision, .channel, .mode, "\(.is_active)", first($own[0].snaps[] | select(.name == $name).revision) // ""]
+        | join("\u001f")' "$kept/work/snaps.json"
 }
 
 # list_lacking_connections: prints those of the team's snaps.
@@ -56,14 +57,15 @@ note_old_snaps() {
 
 # install_snaps: a step before the files, because snapd deletes the data of a snap whose installation fails. report_snaps names what has failed.
 install_snaps() {
-    local name type revision channel mode own plug slot
+    local name type revision channel mode is_active own plug slot
     ! is_planned || return 0
     if ! note_old_snaps || [[ -z $(list_old_snaps) ]] || ${option[rehearse]} || ! quietly systemctl start snapd.socket snapd.service; then
         outcome=skipped
         return
     fi
     quietly timeout 5m snap wait system seed.loaded || true # each installation says so
-    while IFS=$'\x1f' read -r name type revision channel mode own; do
+    while IFS=$'\x1f' read -r name type revision channel mode is_active own; do
+        [[ $is_active == true ]] || continue # a disabled one must not start by itself
         if [[ -z $own && ! -e /var/snap/$name/$revision ]] || [[ -n $own && $own != "$revision" && $revision != x* && $type == app ]]; then
             install_snap "$name" "$revision" "$channel" "$mode" "$own" </dev/null || true
         fi
@@ -82,13 +84,13 @@ has_stranded_data() {
 }
 
 report_snaps() {
-    local name type revision channel mode own command connection
+    local name type revision channel mode is_active own command connection
     [[ -s $kept/work/snaps.json && -n $(list_old_snaps) ]] || return 0
     if ${option[rehearse]}; then
         add_note "A rehearsal installs no snaps, so these were not tried: $(list_old_snaps | cut -d $'\x1f' -f 1 | name_some)."
         return
     fi
-    while IFS=$'\x1f' read -r name type revision channel mode own; do
+    while IFS=$'\x1f' read -r name type revision channel mode is_active own; do
         command="sudo snap install ${channel:+--channel=$channel }${mode:+$mode }$name"
         if [[ $revision == x* ]]; then command="sudo snap install --dangerous ${mode:+$mode }$kept/old$snapd_directory/snaps/${name}_$revision.snap"; fi
         if [[ $revision == x* ]] && is_other_cpu; then command="build it for this CPU, and install it with sudo snap install --dangerous FILE"; fi
