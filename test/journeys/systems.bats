@@ -19,6 +19,8 @@ printf '%s\nFilename: %s\nSize: %s\nSHA256: %s\n' "$(<"/tmp/$3/DEBIAN/control")"
 END
     on "$1" install -D /dev/stdin /tmp/snapd/usr/bin/snap <<'END'
 #!/bin/bash -e
+unset SYSTEMD_OFFLINE # the real one leaves the work to its daemon
+systemctl is-active --quiet snapd
 [[ $1 == install ]] || exit 0
 name=$(basename "${*: -1}") name=${name%_*} units=/etc/systemd/system
 cp "${*: -1}" "/var/lib/snapd/snaps/${name}_x1.snap"
@@ -31,7 +33,7 @@ END
     on "$1" bash -ec 'apt-get install -qy jq; mkdir -p /tmp/snapd/usr/lib/systemd/system /var/lib/snapd/snaps; echo {} >/var/lib/snapd/state.json
         printf "%s\n" [Service] "ExecStart=/bin/sleep infinity" >/tmp/snapd/usr/lib/systemd/system/snapd.service
         printf "%s\n" [Socket] ListenStream=/run/snapd.socket >/tmp/snapd/usr/lib/systemd/system/snapd.socket
-        bash /run/publish /tmp/source any snapd; dpkg --install /tmp/source/snapd.deb; apt-mark hold snapd' >&2
+        bash /run/publish /tmp/source any snapd; dpkg --install /tmp/source/snapd.deb; systemctl start snapd' >&2
 }
 
 setup_file() {
@@ -52,7 +54,7 @@ setup_file() {
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
     add_stand_in node-2
-    on node-2 bash -ec 'touch /tmp/oracle-cloud-agent_1.snap; snap install /tmp/oracle-cloud-agent_1.snap'
+    on node-2 bash -ec 'touch /tmp/oracle-cloud-agent_1.snap; snap install /tmp/oracle-cloud-agent_1.snap; systemctl stop snapd'
 }
 
 @test "systems: a dry run names both, and the first command names what can't run and leaves apt working" {
@@ -63,7 +65,7 @@ setup_file() {
     run -1 --separate-stderr as_admin "$move_command" </dev/null
 
     output="${lines[-1]}"
-    validate_schema move
+    validate_result "$output"
     assert_json '[.missing[].what] | sort' '["package shop-db","snap certbot","unit shop-db.service"]'
     assert_json '.missing[] | select(.what == "snap certbot").command | split(";")[0]' "sudo snap install --channel=latest/stable --classic certbot"
     assert_json 'any(.notes[]; test("file:/srv/ppa .*switched off"))' true
@@ -81,4 +83,11 @@ setup_file() {
     assert_equal "$(on node-2 systemctl is-active snap.{amazon-ssm-agent,notes,oracle-cloud-agent}.main | xargs)" "inactive active active"
     assert_equal "$(on node-2 jq -c '.data.snaps | keys' /var/lib/snapd/state.json)" '["notes","oracle-cloud-agent"]'
     assert_equal "$(on node-2 cat /var/snap/notes/x1/text)" "first note"
+}
+
+@test "systems: a Docker in /snap/bin, with the process id of its snap, is asked for the inventory" {
+    on node-2 install -D /dev/stdin /snap/bin/docker <<<$'#!/bin/sh\n[ "$1" != image ] || printf "has\\037image\\037shop:1\\n"'
+    on node-2 install -D /dev/null /run/snap.docker/docker.pid
+    run -0 on node-2 /usr/share/cx/scripts/lib/host-facts inventory
+    assert_json '.inventory.image | keys' '["shop:1"]'
 }

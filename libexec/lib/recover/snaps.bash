@@ -59,7 +59,7 @@ note_old_snaps() {
 install_snaps() {
     local name type revision channel mode is_active own plug slot
     ! is_planned || return 0
-    if ! note_old_snaps || [[ -z $(list_old_snaps) ]] || ${option[rehearse]} || ! quietly systemctl start snapd.socket snapd.service; then
+    if ! note_old_snaps || [[ -z $(list_old_snaps) ]] || ${option[rehearse]} || ! systemctl start snapd.{socket,service} 2>/dev/null; then
         outcome=skipped
         return
     fi
