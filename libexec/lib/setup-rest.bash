@@ -82,7 +82,7 @@ ask_about_rest() {
         return
     fi
     if $is_asking; then
-        explain "The rest of a host is every file that no package brings back. With it, one command rebuilds the host on a bare Debian."
+        explain "The rest of a host is every file that no package brings back. With it, one command rebuilds the host on a bare machine."
         show_rest_sizes
         has_rest || ${option[rest_of_host]} || prompt "Save the rest of each host? [Y/n] "
     elif ! has_rest && ! ${option[rest_of_host]} && ! $1; then

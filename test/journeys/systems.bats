@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # doc/reference/whole-host.md: a server with Ubuntu's os-release, a source like a PPA and snaps moves to a Debian.
-# The machines can mount no snap and reach no store, so snapd is a stand-in: a package with its files, its units and `snap install`.
+# The real snapd installs no application without its store, so it is a stand-in: a package with its files, its units and `snap install`.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
 # bats file_tags=long
 

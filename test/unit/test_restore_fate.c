@@ -87,6 +87,7 @@ static void the_new_machine_stays_itself(void **state)
               "etc/systemd/network/10-eth0.network", "etc/udev/rules.d/70-persistent-net.rules",
               "etc/systemd/system/systemd-networkd.service",
               "etc/systemd/system/multi-user.target.wants/networking.service", "etc/machine-id",
+              "etc/os-release", "var/lib/snapd/state.json", "var/snap/amazon-ssm-agent/common/id",
               "var/lib/dbus/machine-id", "etc/systemd/system/sockets.target.wants/ssh.socket",
               "etc/cloud/cloud.cfg", "var/lib/cloud/data/instance-id",
               "opt/digitalocean/bin/droplet-agent",
