@@ -75,7 +75,8 @@ print_first_statements() {
 make_mysql_server() {
     local data
     data=$(find_data_directory)
-    if has_database_directories "$data" || systemctl is-active --quiet mysql.service || restart_server 2>/dev/null; then return; fi
+    # 2002 is the client's error if no server listens.
+    if has_database_directories "$data" || [[ $(sql <<<'DO 1' 2>&1) != 'ERROR 2002 '* ]] || restart_server 2>/dev/null; then return; fi
     systemctl stop mysql.service
     [[ -e $data ]] || install -d -m 700 -o mysql -g mysql "$data"
     # The server takes a directory with only hidden entries for empty. AppArmor lets it read its user's files in /tmp.

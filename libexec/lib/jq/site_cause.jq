@@ -86,7 +86,7 @@ def blockers($facts; $programs):
     [$facts.waits | rows / " " | select(length > 6) | {engine: .[0], port: .[1], waiter: .[2], database: .[3], client: .[4], id: .[5], seconds: .[6], state: (.[7:] | join(" "))}]
     | select(. != []) | ($facts.processes | read_processes) as $processes | group_by([.engine, .port, .id])[] | . as $waits
     | {processes: ($processes | with_entries(select(.value.comm != "postgres" or (.key | IN($waits[].waiter))))), sockets: $facts.sockets,
-       mariadb: (map(select(.engine == "MariaDB") | "\(.database)\t\(.client)") | join("\n")),
+       mariadb: (map(select(.engine != "PostgreSQL") | "\(.database)\t\(.client)") | join("\n")),
        containers: [$programs[] | select(.container) | {Id: .owner, NetworkSettings: {Networks: [{IPAddress: .address[]}]}}]} as $known
     | .[0] + {count: length, blocks_site: any(connected_owners($known; {databases: map(.database), container_databases: []}); IN($programs[].owner))};
 
@@ -95,8 +95,8 @@ def blocker_text:
     + " holds a lock for which \(.count) \(if .count == 1 then "waits" else "wait" end) in the database \(.database)";
 
 def blocker_advice:
-    if .id == "-" then "find the session that holds the lock: sudo mariadb -e 'SHOW FULL PROCESSLIST'"
-    else "end that session, which rolls its transaction back: sudo " + if .engine == "MariaDB" then "mariadb -e 'KILL \(.id)'"
+    if .id == "-" then "find the session that holds the lock: sudo \(.engine | ascii_downcase) -e 'SHOW FULL PROCESSLIST'"
+    else "end that session, which rolls its transaction back: sudo " + if .engine != "PostgreSQL" then "\(.engine | ascii_downcase) -e 'KILL \(.id)'"
         else "runuser -u postgres -- psql -X -p \(.port) -c 'SELECT pg_catalog.pg_terminate_backend(\(.id))'" end end;
 
 # ---- the verdict
