@@ -394,7 +394,7 @@ need() {
 
 # need_mysql_package [8.0|8.4]: sets MYSQL_PACKAGE to the package of test/journeys/mysql-package.
 need_mysql_package() {
-    type -P micromamba >/dev/null || skip "needs micromamba, for conda-forge's MySQL"
+    type -P micromamba >/dev/null || CI="" skip "needs micromamba, for conda-forge's MySQL" # it is not in Debian
     export MYSQL_PACKAGE
     MYSQL_PACKAGE=$("$CX_ROOT/test/journeys/mysql-package" "$@")
 }

@@ -33,6 +33,21 @@ docker compose exec db pg_dump shop|/volume?
 END
 }
 
+@test "a MySQL without a dump is for setup, and only cx's dump takes its files out of the rest" {
+    local command expected
+    cd "$BATS_TEST_TMPDIR"
+    printf '%s\x1f%s\x1f%s\x1f%s\n' mysql MySQL /my '' process mysqld /my /system.slice/mysql.service >found
+    while IFS='|' read -r command expected; do
+        jq -n --arg command "$command" '[{service: "app", user: "root", unit: [], backup: {streams: {all: {save: ($command / " ")}}}}]' >described
+        run -0 jq -Rn --slurpfile descriptions described -f "$CX_ROOT/libexec/lib/jq/found.jq" found
+        assert_json '[.undescribed[].kind, .unsafe[].name, (.dumped[] | .path + if .keeps_files then "?" else "" end)] | join(" ")' "$expected"
+    done <<'END'
+date|mysql
+save-mysql|/my
+mysqldump -A|/my?
+END
+}
+
 @test "a running database is unsafe until it is dumped or stopped for its backup, and the report says what stops it" {
     cd "$BATS_TEST_TMPDIR"
     printf 'process\x1f%s\x1f%s\x1f%s\n' mongod /a /system.slice/mongod.service etcd /b /system.slice/cron.service \

@@ -1,37 +1,23 @@
 #!/usr/bin/env bats
-# Backups of a real MariaDB that has views and tables which can't be dumped, or which make writers wait.
+# Backups of a real MariaDB that has views and tables which can't be dumped, or which make writers wait. mysql.bats runs some with MySQL, too.
 # shellcheck disable=SC2016 # the quotes of SQL
 
 load ../bats/common
 load ../bats/backup-host
+load mariadb-server
 
 services=$CX_ROOT/share/services
-PATH=$services:$PATH:/usr/sbin
-
-sql() {
-    mariadb --no-defaults --default-character-set=utf8mb4 --batch --skip-column-names --binary-mode "$@"
-}
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true # they share the server
-    need mariadbd
-    export MYSQL_UNIX_PORT=$BATS_FILE_TMPDIR/socket DATA=$BATS_FILE_TMPDIR/data USER
-    USER=$(id -un)
-    local options=(--no-defaults --datadir="$DATA" --innodb-log-file-size=8M --debug-no-sync)
-    mariadb-install-db "${options[@]}" --auth-root-socket-user="$USER" --skip-test-db --force >&2
-    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR start_daemon server mariadbd "${options[@]}" --user="$USER" --skip-networking --myisam-recover-options=OFF
-    wait_until 60 check-mariadb
-}
-
-teardown_file() {
-    [[ -z ${DATA-} ]] || BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR stop_daemon server TERM 60
+    start_server --myisam-recover-options=OFF
 }
 
 setup() {
     make_host
     set_policy
-    sql -e 'DROP DATABASE IF EXISTS blog; CREATE DATABASE blog; CREATE TABLE blog.posts SELECT 7 AS id, 0 AS old'
-    describe "$services/save-mariadb"
+    sql -e 'DROP DATABASE IF EXISTS blog; CREATE DATABASE blog; CREATE TABLE blog.posts (id int, old int); INSERT INTO blog.posts VALUES (7, 0)'
+    describe "$services/save-$ENGINE"
 }
 
 # describe SAVE
@@ -51,7 +37,7 @@ CREATE VIEW v AS SELECT id, old FROM posts;
 CREATE VIEW `it's.$(ö) ``x``
 y` AS SELECT * FROM v;
 ALTER TABLE posts DROP COLUMN old;
-CREATE FUNCTION gone() RETURNS int RETURN 1;
+CREATE FUNCTION gone() RETURNS int NO SQL RETURN 1;
 CREATE VIEW calls AS SELECT gone() AS one;
 DROP FUNCTION gone;
 CREATE USER gone;
@@ -85,7 +71,7 @@ assert_views_left_out() {
         echo '#!/bin/sh'
         cat "$services/mariadb-readable.sh"
         sed '/^find_server$/,$d' "$services/compose.d/in-container.sh"
-        echo "client=mariadb dumper=mariadb-dump user=$USER socket=--socket=$MYSQL_UNIX_PORT; mariadb_dump"
+        echo "client=$ENGINE dumper=$([[ $ENGINE == mysql ]] && echo mysqldump || echo mariadb-dump) user=$USER socket=--socket=$MYSQL_UNIX_PORT; mariadb_dump"
     } | install /dev/stdin in-container
     describe "/bin/sh, $PWD/in-container, mariadb"
     run -0 --separate-stderr cx-backup create --service db

@@ -1,65 +1,56 @@
 #!/usr/bin/env bats
-# The scripts for MariaDB in share/services, with a real server.
+# The scripts for MariaDB in share/services, with a real server. mysql.bats runs these tests with MySQL, too.
 # shellcheck disable=SC2016 # the quotes of SQL
 
 load ../bats/common
+load mariadb-server
 
-PATH=$CX_ROOT/share/services:$PATH:/usr/sbin
-
-sql() {
-    mariadb --no-defaults --default-character-set=utf8mb4 --batch --skip-column-names "$@"
-}
+odd="\`it's \`\`ödd\`\`\`"
+[[ $ENGINE == mariadb ]] || odd=${odd/\'/} # mysqldump fails at the routines of a database with that character
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true # each test goes on where the one before ended
-    need mariadbd
-    export MYSQL_UNIX_PORT=$BATS_FILE_TMPDIR/socket DUMP=$BATS_FILE_TMPDIR/all.sql USER
-    USER=$(id -un)
-    local options=(--no-defaults --datadir="$BATS_FILE_TMPDIR/data" --innodb-log-file-size=8M --debug-no-sync)
-    mariadb-install-db "${options[@]}" --auth-root-socket-user="$USER" --skip-test-db --force >&2
-    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR start_daemon server mariadbd "${options[@]}" --user="$USER" --skip-networking --max-allowed-packet=1M \
-        --plugin-dir="$BATS_FILE_TMPDIR"
-    wait_until 60 check-mariadb
+    export DUMP=$BATS_FILE_TMPDIR/all.sql
+    start_server --max-allowed-packet=1M
+    sql -e "CREATE DATABASE $odd; CREATE TABLE $odd.plain (id int) ENGINE MyISAM; INSERT INTO $odd.plain VALUES (1)"
     sql <<'SQL'
 CREATE DATABASE my_shop CHARACTER SET utf8mb4;
-CREATE DATABASE `it's ``ödd```;
-CREATE TABLE `it's ``ödd```.plain ENGINE MyISAM SELECT 1 AS id;
 CREATE USER app@localhost IDENTIFIED BY 'first', clerk@localhost, other@localhost;
 CREATE ROLE reader;
 GRANT ALL ON `my\_shop`.* TO app@localhost;
 USE my_shop;
-CREATE TABLE notes (line text, image longblob);
-INSERT INTO notes VALUES ('🙂\r\n-- Dump completed', repeat(x'00ff', 400000));
+CREATE TABLE notes (line text, image longblob, size int AS (length(image)));
+INSERT INTO notes (line, image) VALUES ('🙂\r\n-- Dump completed', repeat(x'00ff', 400000));
 CREATE TABLE dropped (id int);
 GRANT SELECT ON dropped TO reader;
 DROP TABLE dropped;
+SET GLOBAL log_bin_trust_function_creators = 1;
 CREATE DEFINER = app@localhost FUNCTION count_notes() RETURNS int RETURN (SELECT count(*) FROM notes);
+SET GLOBAL log_bin_trust_function_creators = 0;
 CREATE DEFINER = app@localhost VIEW total AS SELECT count_notes() AS notes;
 CREATE TRIGGER trimmed BEFORE INSERT ON notes FOR EACH ROW SET NEW.line = trim(NEW.line);
 CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY DO DELETE FROM notes;
 GRANT SELECT ON total TO reader;
 GRANT reader TO clerk@localhost;
-SET DEFAULT ROLE reader FOR clerk@localhost;
 SQL
-    save-mariadb >"$DUMP"
-}
-
-teardown_file() {
-    [[ -z ${DUMP-} ]] || BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR stop_daemon server TERM 60
+    sql -e "SET DEFAULT ROLE reader $([[ $ENGINE == mysql ]] && echo TO || echo FOR) clerk@localhost"
+    "save-$ENGINE" >"$DUMP"
 }
 
 shop_state() {
-    mariadb-dump --no-defaults --skip-comments --routines --events --hex-blob my_shop | sha256sum
+    local dump=(mariadb-dump --no-defaults)
+    [[ $ENGINE == mariadb ]] || dump=(mysqldump --no-defaults --set-gtid-purged=OFF)
+    "${dump[@]}" --skip-comments --routines --events --hex-blob my_shop | sha256sum
 }
 
 @test "mariadb: a named database comes back with its routines, events and accounts, and with no others" {
     local before
     before=$(shop_state)
-    run -66 save-mariadb my_shop absent
-    save-mariadb my_shop >"$BATS_TEST_TMPDIR/shop.sql"
+    run -66 "save-$ENGINE" my_shop absent
+    "save-$ENGINE" my_shop >"$BATS_TEST_TMPDIR/shop.sql"
     sql -e 'DROP DATABASE my_shop; DROP USER app@localhost, clerk@localhost, other@localhost; DROP ROLE reader'
 
-    load-mariadb <"$BATS_TEST_TMPDIR/shop.sql"
+    "load-$ENGINE" <"$BATS_TEST_TMPDIR/shop.sql"
 
     assert_equal "$(shop_state)" "$before"
     assert_equal "$(sql -u app -pfirst my_shop -e 'SELECT left(line, 1) FROM notes')" 🙂
@@ -71,40 +62,40 @@ shop_state() {
     local query="SELECT CONVERT_TZ('2025-07-01 08:00', '+00:00', 'Ship/Time')"
     sql mysql -e "INSERT INTO time_zone VALUES (7, 'N'); INSERT INTO time_zone_name VALUES ('Ship/Time', 7);
         INSERT INTO time_zone_transition_type VALUES (7, 0, 7200, 0, 'SHIP')"
-    save-mariadb >"$BATS_TEST_TMPDIR/zones.sql"
+    "save-$ENGINE" >"$BATS_TEST_TMPDIR/zones.sql"
     sql mysql -e "UPDATE time_zone_name SET Name = 'Other/Time'; DELETE FROM time_zone_transition_type"
-    load-mariadb <"$BATS_TEST_TMPDIR/zones.sql"
+    "load-$ENGINE" <"$BATS_TEST_TMPDIR/zones.sql"
     assert_equal "$(sql -e "$query")" "2025-07-01 10:00:00"
 }
 
 # bats test_tags=long
 @test "mariadb: servers and functions of libraries come back, and a library that is gone keeps no database away" {
-    echo 'char answer_init(void) { return 0; } long long answer(void) { return 42; }' | cc -shared -fPIC -o "$BATS_FILE_TMPDIR/answer.so" -x c -
+    echo 'char answer_init(void) { return 0; } long long answer(void) { return 42; }' | cc -shared -fPIC -o "$(sql -e 'SELECT @@plugin_dir')/answer.so" -x c -
     sql -e "CREATE FUNCTION answer RETURNS INTEGER SONAME 'answer.so'; INSERT INTO mysql.func VALUES ('gone', 0, 'gone.so', 'function');
         CREATE SERVER branch FOREIGN DATA WRAPPER mysql OPTIONS (HOST 'localhost')"
-    save-mariadb >"$BATS_TEST_TMPDIR/own.sql"
+    "save-$ENGINE" >"$BATS_TEST_TMPDIR/own.sql"
     sql -e 'DROP FUNCTION answer; DROP SERVER branch'
-    load-mariadb <"$BATS_TEST_TMPDIR/own.sql"
+    "load-$ENGINE" <"$BATS_TEST_TMPDIR/own.sql"
     assert_equal "$(sql -e 'SELECT answer()')" 42
     sql -e 'DROP SERVER branch'
 }
 
 @test "mariadb: a dump that fails or is cut off changes nothing" {
     local before
-    sql my_shop -e "INSERT INTO notes VALUES ('since the backup', ''); CREATE TABLE newer (id int); ALTER USER app@localhost IDENTIFIED BY 'second'"
-    before=$(save-mariadb | sha256sum)
-    run -65 load-mariadb < <(sed 's/^INSERT INTO `notes`/INSERT INTO nowhere/' "$DUMP")
+    sql my_shop -e "INSERT INTO notes (line, image) VALUES ('since the backup', ''); CREATE TABLE newer (id int); ALTER USER app@localhost IDENTIFIED BY 'second'"
+    before=$("save-$ENGINE" | sha256sum)
+    run -65 "load-$ENGINE" < <(sed 's/^INSERT INTO `notes`/INSERT INTO nowhere/' "$DUMP")
     assert_output --partial nowhere
-    run -65 load-mariadb < <(sed '/^UNLOCK TABLES/q' "$DUMP")
-    assert_equal "$(save-mariadb | sha256sum)" "$before"
+    run -65 "load-$ENGINE" < <(sed '/^UNLOCK TABLES/q' "$DUMP")
+    assert_equal "$("save-$ENGINE" | sha256sum)" "$before"
 }
 
 @test "mariadb: a load replaces the dump's databases and keeps the old ones; other databases stay" {
     sql -e 'CREATE DATABASE staging'
 
-    run -0 load-mariadb <"$DUMP"
+    run -0 "load-$ENGINE" <"$DUMP"
 
-    assert_output --partial "it's \`ödd\`"
+    assert_output --partial 's `ödd`'
     grep -q 'since the backup' "$(grep -o '/[^ ]*\.sql' <<<"$output")"
     assert_equal "$(sql -u app -pfirst my_shop -e 'SELECT * FROM total; SHOW TABLES' | xargs)" '1 notes total'
     assert_equal "$(sql staging -e 'SELECT @@max_allowed_packet')" 1048576
@@ -114,9 +105,9 @@ shop_state() {
 @test "mariadb: the dump of the replaced databases is listed and discarded, and a namesake stays" {
     local kept=("$BATS_FILE_TMPDIR"/data/replaced.old-*.sql) namesake=$BATS_FILE_TMPDIR/data/replaced.old-20270101T000000Z-1.sql
     echo 'SELECT 1;' >"$namesake"
-    run -0 old-mariadb list
+    run -0 "old-$ENGINE" list
     assert_equal "$(jq -r 'select(.bytes > 0) | "\(.where)/\(.name)"' <<<"$output")" "$(printf '%s\n' "${kept[@]}")"
-    old-mariadb discard
+    "old-$ENGINE" discard
     assert_equal "$(echo "$BATS_FILE_TMPDIR"/data/*.sql)" "$namesake"
     rm "$namesake"
 }
@@ -124,24 +115,26 @@ shop_state() {
 @test "mariadb: one database of the whole dump comes back alone, or as a copy that leaves the original in peace" {
     local before
     before=$(shop_state)
-    sql -e 'DROP TABLE my_shop.notes; INSERT INTO `it'"'"'s ``ödd```.plain VALUES (2); ALTER USER app@localhost IDENTIFIED BY "third"'
+    sql -e 'DROP TABLE my_shop.notes; INSERT INTO '"$odd"'.plain VALUES (2); ALTER USER app@localhost IDENTIFIED BY "third"'
     run -66 pick-database shop <"$DUMP"
     assert_output --partial my_shop
 
-    pick-database my_shop copy <"$DUMP" | load-mariadb
+    pick-database my_shop copy <"$DUMP" | "load-$ENGINE"
     assert_equal "$(sql copy -e 'SELECT left(line, 1) FROM notes; SELECT status FROM information_schema.events WHERE event_schema = "copy"' | xargs)" '🙂 DISABLED'
     run ! sql -e 'SELECT * FROM my_shop.notes'
-    CX_ONLY_NEW=1 run -73 load-mariadb < <(pick-database my_shop staging <"$DUMP")
+    CX_ONLY_NEW=1 run -73 "load-$ENGINE" < <(pick-database my_shop staging <"$DUMP")
     sql -e 'CREATE TABLE my_shop.gone (id int); CREATE VIEW my_shop.broken AS SELECT * FROM my_shop.gone; DROP TABLE my_shop.gone'
-    pick-database my_shop <"$DUMP" | load-mariadb
+    pick-database my_shop <"$DUMP" | "load-$ENGINE"
 
     assert_equal "$(shop_state)" "$before"
-    assert_equal "$(sql -e 'SELECT count(*) FROM `it'"'"'s ``ödd```.plain; DROP DATABASE copy')" 2
+    assert_equal "$(sql -e 'SELECT count(*) FROM '"$odd"'.plain; DROP DATABASE copy')" 2
     sql -u app -pthird my_shop -e 'SELECT * FROM total'
 }
 
 @test "mariadb: no trigger, routine, event or view of a copy writes into the original, and the copy says what it lacks" {
-    local before
+    local before views="" lacking='.*above.*joined'
+    # Only MariaDB writes the name of a view's own database into a view that joins another one.
+    if [[ $ENGINE == mysql ]]; then views='above joined ' lacking=""; fi
     sql <<'SQL'
 CREATE DATABASE app;
 USE app;
@@ -150,23 +143,26 @@ CREATE TABLE log (id int);
 INSERT INTO orders VALUES (1);
 create trigger app.logged after update on app.orders for each row insert into app.log values (1);
 CREATE EVENT sweep ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM `app` . log;
-CREATE DEFINER = app@localhost FUNCTION app_total() RETURNS int RETURN (SELECT count(*) FROM orders);
+CREATE DEFINER = app@localhost FUNCTION app_total() RETURNS int READS SQL DATA RETURN (SELECT count(*) FROM orders);
 CREATE VIEW joined AS SELECT id FROM orders JOIN my_shop.notes;
 CREATE VIEW above AS SELECT id FROM joined;
 CREATE VIEW own AS SELECT id FROM orders;
 DELIMITER //
 CREATE PROCEDURE wipe() BEGIN
     DO 1;
-    EXECUTE IMMEDIATE concat('DELETE FROM ', 'app', '.orders');
+    SET @wipe = concat('DELETE FROM ', 'app', '.orders');
+    PREPARE wipe FROM @wipe;
+    EXECUTE wipe;
 END//
 SQL
-    before=$(save-mariadb app | tee "$BATS_TEST_TMPDIR/app.sql" | sha256sum)
-    pick-database app copy <"$BATS_TEST_TMPDIR/app.sql" 2>"$BATS_TEST_TMPDIR/said" | load-mariadb
+    before=$("save-$ENGINE" app | tee "$BATS_TEST_TMPDIR/app.sql" | sha256sum)
+    pick-database app copy <"$BATS_TEST_TMPDIR/app.sql" 2>"$BATS_TEST_TMPDIR/said" | "load-$ENGINE"
 
-    assert_equal "$(sql copy -e 'UPDATE own SET id = 2; SHOW TABLES; SHOW TRIGGERS; SELECT name FROM mysql.proc WHERE db = "copy"; SHOW EVENTS' | xargs)" \
-        'log orders own app_total'
-    assert_equal "$(save-mariadb app | sha256sum)" "$before"
-    assert_regex "$(<"$BATS_TEST_TMPDIR/said")" '^note: .*sweep.*wipe.*logged.*above.*joined'
+    assert_equal "$(sql copy -e 'UPDATE own SET id = 2; SHOW TABLES; SHOW TRIGGERS; SELECT routine_name FROM information_schema.routines WHERE routine_schema = "copy"; SHOW EVENTS' | xargs)" \
+        "${views}log orders own app_total"
+    [[ -z $views ]] || sql copy -e 'UPDATE joined SET id = 3'
+    assert_equal "$("save-$ENGINE" app | sha256sum)" "$before"
+    assert_regex "$(<"$BATS_TEST_TMPDIR/said")" "^note: .*sweep.*wipe.*logged$lacking"
     sql -e 'DROP DATABASE app; DROP DATABASE copy'
 }
 
@@ -175,9 +171,9 @@ SQL
     local before
     sql my_shop -e 'DELETE FROM notes; CREATE DATABASE IF NOT EXISTS staging; CREATE TABLE staging.taken (id int)'
     before=$(shop_state)
-    run -65 load-mariadb < <(sed '$i CREATE SCHEMA IF NOT EXISTS staging; CREATE TABLE staging.taken (id int);' "$DUMP")
+    run -65 "load-$ENGINE" < <(sed '$i CREATE SCHEMA IF NOT EXISTS staging; CREATE TABLE staging.taken (id int);' "$DUMP")
     assert_equal "$(shop_state)" "$before"
 
-    CX_DISCARD_OLD=1 load-mariadb <"$DUMP"
+    CX_DISCARD_OLD=1 "load-$ENGINE" <"$DUMP"
     run ! compgen -G "$BATS_FILE_TMPDIR/data/*.sql"
 }
