@@ -32,7 +32,8 @@ END
 }
 
 @test "host facts: the inventory has the snaps of snapd's state, bases first, with the connections that a person has made" {
-    run -0 facts_of < <(jq -c -L "$CX_ROOT/libexec/lib/jq" 'include "snaps"; {snap_state: snap_facts}' <<'END'
+    run -0 facts_of < <(
+        jq -c -L "$CX_ROOT/libexec/lib/jq" 'include "snaps"; {snap_state: snap_facts}' <<'END'
         {"data": {"snaps": {"certbot": {"type": "app", "active": true, "current": "4000", "channel": "latest/stable", "classic": true},
                             "core24": {"type": "base", "active": true, "current": "9"}, "$(id)": {"active": true, "current": "1"}},
                   "conns": {"certbot:plugin dns:certbot": {}, "certbot:home core:home": {"auto": true}}}}
