@@ -51,8 +51,10 @@ type_block() { # NAME HEADING [NUMBER [SED]]
 
 take_bare_server() { # NAME
     new_bare_machine "$1" ops "" "${CX_IMAGE-}"
-    install_cx "$1"
     as_user "$1" 'cat >recovery-kit.age' <"$BATS_FILE_TMPDIR/kit"
+    begin_block "$1" "Install cx from the kit"
+    reply "Enter passphrase:" 'another horse'
+    await_end
 }
 
 assert_site_serves() { # ADDRESS
@@ -60,8 +62,10 @@ assert_site_serves() { # ADDRESS
     if [[ ${CX_IMAGE-} == ubuntu ]]; then assert_like_ubuntu "node-${1##*.}"; fi
 }
 
-is_recoverable() { # NAME
-    as_user "$1" 'sudo caxton status --json || true' | jq -e '.checks[] | select(.name == "recoverable").status == "ok"'
+# is_recoverable NAME: and the last drill has loaded every dump.
+is_recoverable() {
+    as_user "$1" 'sudo caxton status --json || true' |
+        jq -e '.checks[] | select(.name == "recoverable") | .status == "ok" and (.message | contains("not loaded") | not)'
 }
 
 assert_only_loopback() { # NAME
@@ -88,7 +92,7 @@ assert_no_notice() {
     assert_output --regexp 'go on if you close this terminal.*this server is recoverable.*backup safety --accept'
     grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
     assert_only_loopback node-1
-    refute_output --regexp 'not loaded|isolate'
+    is_recoverable node-1
     on node-1 rm /srv/film
     type_block node-1 "Is all well"
     assert_output --partial "This risk is accepted"
