@@ -160,10 +160,11 @@ def question_for($services):
                 elif .worked.checks // {} | length > 0 then .worked | .checks = $later + .checks
                 else .worked end)};
 
+# Only a backup of the rest of the host says what has worked. Without one, a site that nobody watches may have been dead for years.
 def judgement($services; $verdicts; $states):
     def entry($name):
-        select(.verdict != "not tried")
-        | {$name, message: (.message // ""), is_ok: (.verdict == "passed"), is_demanded: (.worked != false and .verdict != "expired")};
+        select(.verdict != "not tried") | (.worked or (.worked == null and .service != null)) as $must_work
+        | {$name, message: (.message // ""), is_ok: (.verdict == "passed"), is_demanded: ($must_work and .verdict != "expired")};
     (.demands_nothing | not) as $demands | other_services($services) as $others
     | [($states[] | {name, message: "it is \(.state)", is_ok: (.state | IN("active", "running")), is_demanded: $demands}),
        ($verdicts.sites[] | entry("the site \(.site)")),
