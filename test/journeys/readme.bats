@@ -166,7 +166,7 @@ as_shop() {
     while read -r method path; do
         [[ "$method $path" == @("POST /api/v1/messages"|"GET /api/v1/messages/{id}"|"POST /api/v1/messages/{id}/cancel") ]] ||
             assert_equal "$method $path $(as_shop "$method" "${path/\{id\}/webhooks}" </dev/null)" "$method $path 403"
-    done < <(sed -n 's/^| `\([A-Z]*\) \(\/[^`]*\)` |.*/\1 \2/p' "$CX_ROOT/doc/agents/api.md")
+    done < <(sed -n '/^## Routes/,$p' "$CX_ROOT/doc/agents/api.md" | grep -oP '`\K[A-Z]+ /[^`]*')
     run -77 as_user node-2 'sudo -u www-data cx-drain enter node-3'
 
     on node-2 cx-ca refresh --services --force >&2
