@@ -151,10 +151,10 @@ mysqldump blog|/main /second
 END
 }
 
-@test "applications.md: cx accepts the description of each of the seven applications" {
+@test "applications.md: cx accepts the description of each of the five applications" {
     mkdir -p page/services
     awk '/^### / {name = tolower($2)} /^(```|END)/ {inside = 0} /^hosts:/ {inside = 1}
         inside {print >("page/services/" name ".yaml")}' "$CX_ROOT/doc/reference/applications.md"
-    assert_equal "$(cd page/services && echo *)" "$(echo {gitea,immich,mastodon,nextcloud,paperless,vaultwarden,wordpress}.yaml)"
+    assert_equal "$(cd page/services && echo *)" "$(echo {gitea,mastodon,nextcloud,vaultwarden,wordpress}.yaml)"
     cx-config apply page --dry-run --force
 }

@@ -1,4 +1,4 @@
-/* The tables of section 13: what each message does to what is known. */
+/* The rules of section 13: what each message does to what is known. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
