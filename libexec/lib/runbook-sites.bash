@@ -16,6 +16,14 @@ find_site_checks() {
         | {checks: map(select(.site | IN($sites[])))}'
 }
 
+# find_visitor_errors NAME: prints {checks} for the warning that the site's visitors get errors. False if there is none.
+find_visitor_errors() {
+    { command cx-health node --all --timeout 10s --json 2>/dev/null || true; } | jq -sce --arg name "$1" '
+        ($name | ascii_downcase | sub("^https?://"; "") | sub("[:/].*"; "")) as $site
+        | [.[].checks[]? | select(.name == "visitor_errors") | . as $check | .findings[]? | select((.part | IN($check.parts[]?)) and any(.hosts[]?; . == $site))
+           | {name: $check.name, node_id: $check.node_id, status: $check.status, message, $site}] | select(. != []) | {checks: .}'
+}
+
 has_only_sites() {
     jq -e '.checks != [] and all(.checks[]; .site and .node_id)' <<<"$found" >/dev/null
 }

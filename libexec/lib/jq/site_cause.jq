@@ -38,6 +38,12 @@ def homes($programs):
     .server as $server | [.root, ($programs[] | select(.unit != $server and .pool == null or .container).paths[]) | strings | rtrimstr("/") | select(startswith("/") and (is_broad | not))]
     | unique | . as $all | map(. as $path | select(all($all[]; . as $other | $path | startswith($other + "/") | not)));
 
+# Gives the address to which the program has most connections, if it has several. Busy workers often wait for another server.
+def busiest_peer($facts; $program):
+    [$facts.processes | processes_of($program.owner // "none")] as $pids
+    | [$facts.sockets | rows | select(startswith("tcp") and any(scan("pid=([0-9]+)")[0]; IN($pids[]))) | [splits(" +")][4]]
+    | group_by(.) | max_by(length) | if length > 1 then {address: .[0], count: length} else null end;
+
 def restart_commands:
     if .container then [manager + ["restart", .container]] else [manager + ("reset-failed", "restart" | [.]) + .triggers + [.unit]] end;
 
@@ -68,7 +74,9 @@ def is_of_site($route; $site; $is_shared):
 def is_noise: test("\\[(notice|info|debug|warn)]|:(notice|info|debug)]|(open|stat)\\(\\) \".* failed \\((2|20|36):|not found or unable to stat|script unknown|forbidden by rule|AH01630|SSL_do_handshake");
 def is_request: test("\"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) [^\"]*\" [0-9]{3}");
 def is_error: test("error|exception|fatal|panic|fail|denied|refused|cannot|can't|unable|killed|emerg|crit|too many|no space|out of memory|max_children|not found"; "i");
-def message: sub(", client: .*|, referer:? .*"; "") | sub("^([0-9/]{10} [0-9:]{8} \\[[a-z]+] [0-9#]+: (\\*[0-9]+ )?|(\\[[^]]*] )+)"; "") | .[:300];
+def message:
+    sub(", client: .*|, referer:? .*"; "") | sub("^([0-9/]{10} [0-9:]{8} \\[[a-z]+] [0-9#]+: (\\*[0-9]+ )?|(\\[[^]]*] )+)"; "")
+    | sub("^(FastCGI sent in stderr: \"|AH01071: Got error ')(PHP message: )?"; "") | .[:300];
 
 # Keeps the last of the lines that differ only in their numbers.
 def last_distinct($count): [to_entries | group_by(.value | gsub("[0-9]+"; "")) | map(last) | sort_by(.key)[].value][-$count:];
@@ -99,6 +107,22 @@ def blocker_advice:
     else "end that session, which rolls its transaction back: sudo " + if .engine != "PostgreSQL" then "\(.engine | ascii_downcase) -e 'KILL \(.id)'"
         else "runuser -u postgres -- psql -X -p \(.port) -c 'SELECT pg_catalog.pg_terminate_backend(\(.id))'" end end;
 
+# A client that is no process of this host is known by its address.
+def busiest_client($process_lines; $socket_lines):
+    def host: sub(":[0-9]+$"; "") | sub("^\\[::ffff:(?<ip>.*)]$"; .ip);
+    def endpoint: "\(host) \(sub(".*:"; ""))";
+    ($process_lines | read_processes) as $processes
+    | [$socket_lines | rows | select(. != "") | ([scan("pid=([0-9]+)")[0]][0] // "") as $pid | [splits(" +")]
+       | {$pid, process: $processes[$pid], is_named: (.[3] != "*")}
+         + if .[0] == "tcp" then {own: (.[3] | endpoint), peer: (.[4] | endpoint), address: (.[4] | host)} else {own: .[4], peer: .[6]} end]
+    | INDEX(.own) as $ends
+    | map(select(.is_named and (.process.comm | IN("postgres", "mariadbd", "mysqld")))
+          | ($ends[.peer] | select(.process) | {pid, name: (.process | .comm + if .owner // "" | endswith(".service") then " in \(.owner)" else "" end)})
+            // {name: "a client at \(.address // "a socket")"})
+    | length as $total | group_by(.name) | max_by(length) | values
+    | {text: "\(.[0].name) holds \(length) of the \($total) connections",
+       advice: [.[0].pid | values | "look at that program, and end or restart it: sudo systemctl status --no-pager \(.)"]};
+
 # ---- the verdict
 
 def said($pattern): [.errors[] | select(test($pattern; "i"))] | last | values;
@@ -125,17 +149,26 @@ def renamed_socket:
     select((.listens | not) and .neighbours != [] and (.program.state // "missing") == "missing")
     | {cause: "wrong_address", text: "\(.server) asks \(.addresses | listing), where nothing listens; that directory has \(.neighbours | listing) instead"};
 
+def full_database:
+    said("too many (connections|clients)|connection slots") as $line
+    | {cause: "database", text: "the database has no connection left for \(.program.name)\(.busiest_client.text | if . then "; " + . else "" end): \($line)",
+       advice: (.busiest_client.advice // [])};
+
 def unreachable_database:
-    said("could not connect to server|connection to server .*(refused|No such file|timeout)|Can't connect to .*server|\\[2002]|too many (connections|clients)|connection slots|ECONNREFUSED.*:(5432|3306|6379)") as $line
+    said("could not connect to server|connection to server .*(refused|No such file|timeout)|Can't connect to .*server|\\[2002]|ECONNREFUSED.*:(5432|3306|6379)") as $line
     | {cause: "database", text: "\(.program.name) can't reach its database: \($line)", advice: ["see whether the database runs: sudo caxton status"]};
 
 # A file that changed before the site last worked counts only if the program has started since, and its error names that file.
+# PHP reads its code without a start, so a site of PHP has worked with such a file.
 def bad_deploy:
-    . as $look | .program.started as $started
+    . as $look | (if .has_worked and (.program | .pool or .has_php) then 0 else .program.started end) as $started
     | [.files[] | select(($look.has_worked and .time >= $look.since) or ($started >= $look.since and (.path as $path | any($look.errors[]; contains($path)))))]
     | select(. != [] and ($look | .errors != [] or .program.ended != null or (.symptom | test("answers 500|now empty")))) as $files
     | {cause: "deploy", text: "a deploy has changed \(map(.path) | listing), and since then \($look.program.name) fails\($look.errors | last | if . then ": " + . else "" end)",
        undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--stop-users", "--at", (map(.time) | min - 1 | floor | todate)]};
+
+# Programs put the path that they were denied in quotes or brackets, unlike that of their own code.
+def denied_path: first(scan("[\"'(](?:unix:)?(/[^\"'(), ]+)[\"'),]")[0], scan("(?:unix:|open )(/[^: ]+)")[0]);
 
 def named_fault:
     .program.name as $name | . as $look
@@ -145,7 +178,8 @@ def named_fault:
       ["port_taken", "can't have its port", "Address already in use|EADDRINUSE"],
       ["bad_settings", "refuses its code or its settings", "\\[emerg]|Syntax ?error|Parse error"],
       ["out_of_memory", "needs more memory than it may have", "Allowed memory size"]
-    | . as [$cause, $words, $pattern] | {$cause, text: "\($name) \($words): \($look | said($pattern))"};
+    | . as [$cause, $words, $pattern] | ($look | said($pattern)) as $line | {$cause, text: "\($name) \($words): \($line)"}
+      + if $cause == "permissions" then {advice: [$line | denied_path | "see who owns that path, and who may use it: sudo namei -l \(quoted)"]} else {} end;
 
 def ended_program:
     .program as $program | (.errors | last | if . then "; its last error: " + . else "" end) as $error | ($program | state_text + $error) as $text
@@ -161,7 +195,8 @@ def stuck_program:
       (select(($program.pool or $program.has_php) and (.waiting > 0 or any(said("reached .*max_children|reached MaxRequestWorkers"); true)))
        | {cause: "workers", text: ("all of PHP's workers in \($program.name) are busy, and connections wait"
             + ((said("max_children|MaxRequestWorkers") | ": " + .) // "")
-            + ". Turn away the client that takes them, or raise \(if $program.pool then "pm.max_children of the pool \($program.pool)" else "MaxRequestWorkers" end)")}),
+            + (.busiest_peer | if . then ". They have \(.count) connections to \(.address): see whether that server answers. If it does, turn" else ". Turn" end)
+            + " away the client that takes them, or raise \(if $program.pool then "pm.max_children of the pool \($program.pool)" else "MaxRequestWorkers" end)")}),
       (said("MemoryError|out of memory|Cannot allocate memory") as $line | {cause: "out_of_memory", text: "\($program.name) has run out of memory: \($line)"} + restarted),
       (select(hangs and .waiting > 0) | {cause: "hung", text: "\($program.name) runs, but does not take the connections that wait for it"} + restarted);
 
@@ -172,7 +207,7 @@ def without_program:
 
 def verdict:
     first(renamed_socket, if .program == null then without_program
-          else locked_table, lacking_resource, wrong_address, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
+          else locked_table, lacking_resource, wrong_address, full_database, unreachable_database, bad_deploy, named_fault, ended_program, stuck_program,
                (select(.program.unit != .server or .program.has_php) | .program.name as $name | .own_errors | last | values | {cause: "error", text: "\($name) runs, and reports: \(.)"}) end)
     // {cause: "unknown", text: "cx does not know the cause\(.program | if . then "; " + state_text else "" end)"};
 
@@ -187,20 +222,29 @@ def backup_lines:
     (.host // {} | to_entries[] | .key as $kind | .value | [(.added[] | "+" + .), (.removed[] | "-" + .), (.changed[] | "\(.name) \(.to)")] | select(. != []) | "\($kind): \(listing)"),
     ([(.changed, .added, .removed, .metadata_changed)[]?.path] | select(. != []) | "files: \(listing)");
 
+# Gives a command for each log that has lines of this failure. PHP's errors are in the web server's file, and not in PHP's journal.
+def logs_to_read($facts; $program; $server_files):
+    ($server_files + [$facts.logs[] | select((.file | IN($program.logs[]?)) and any(lines_since($facts.since; $facts.zone); is_error)).file] | unique) as $files
+    | ($program | objects | select($files == [] or .pool == null or .state != "running") | log_command), ($files[] | "sudo tail -n 50 \(quoted)");
+
 def describe_site($facts):
     . as $route | ($facts.programs | map(. + {errors: own_errors($facts)})) as $all
     | ($all | map(select(.name | IN($route.programs[].name)))) as $programs
     | (first(($all[] | select(.unit == $route.server and .unit != null and .state != "running")), ($programs[] | select(.state != "running")), $programs[]) // null) as $program
     | [.logs[] as $log | $facts.logs[] | select(.file == $log.file) | lines_since($facts.since; $facts.zone)
-       | select((is_noise | not) and is_of_site($route; $facts.site; $log.is_shared))] as $server_lines
+       | select((is_noise | not) and is_of_site($route; $facts.site; $log.is_shared)) | {file: $log.file, line: .}] as $server_entries
+    | ($server_entries | map(.line)) as $server_lines
     | ($program.errors // [] | map(message)) as $errors
-    | (. + {$program, since: $facts.since, has_worked: $facts.has_worked, symptom: $facts.symptom, homes: homes($programs), blockers: [blockers($facts; $programs)],
-            errors: (($server_lines | map(message | select($program.state == "running" or $program.pool or (test("upstream|AH0(0957|1114|2454|1079)") | not)))) + $errors),
-            own_errors: (($server_lines | map(message | select(test("PHP (Fatal|Parse)")))) + $errors),
+    # The last error is quoted. A pool serves many sites, so its lines go before those of this site.
+    | def with_program_errors: if $program.pool then $errors + . else . + $errors end;
+      (. + {$program, since: $facts.since, has_worked: $facts.has_worked, symptom: $facts.symptom, homes: homes($programs), blockers: [blockers($facts; $programs)],
+            busiest_client: $facts.clients[0], busiest_peer: busiest_peer($facts; $program),
+            errors: ($server_lines | map(message | select($program.state == "running" or $program.pool or (test("upstream|AH0(0957|1114|2454|1079)") | not))) | with_program_errors),
+            own_errors: ($server_lines | map(message | select(test("PHP (Fatal|Parse)"))) | with_program_errors),
             files: [$facts.files | rows | capture("^(?<time>[0-9.]+) (?<path>.*)") | .time |= tonumber]}) as $look
     | {site: $facts.site, since: ($facts.since | todate), programs: [$programs[] | {name, unit, container, state} | map_values(values)], restart: [], advice: []}
       + ($look | verdict)
-    | .advice += [$program | objects | "read more of its log: \(log_command)"]
+    | .advice += [logs_to_read($facts; $program; $server_entries | map(.file)) | "read more of its log: \(.)"]
     | .screen = [
         ["failing", ($facts.since | strflocaltime("%F %T") | if $facts.has_worked then "since about \(.); only what came later is shown" else "cx does not know since when; what came after \(.) is shown" end)],
         (($programs + [$program | objects] | unique_by(.name))[] | ["program", state_text], (.errors | last_distinct(5)[] | ["its log", .[:300]])),
