@@ -34,6 +34,15 @@ pool_is_full='.logs += [{file: "/var/log/php.log", lines: ["[05-Jan-2027 04:00:0
     assert_json .cause permissions
 }
 
+@test "site cause: a lock in a container's PostgreSQL is the cause only for a site that is connected to it" {
+    local lock='.symptom = "answers 504" | .waits = "PostgreSQL docker,ab,db,999:999,5544,shop 31 shop - 29 40 idle in transaction"
+        | .processes = "/proc/5/cgroup:0::/system.slice/php.service"'
+    judge 'upstream timed out' "$lock"' | .sockets = "tcp 0 0 127.0.0.1:4001 127.0.0.1:5544 pid=5"'
+    assert_json '[.cause, .restart, (.advice[0] | test("sudo docker exec --user 999:999 db psql -X -U shop .*backend.29."))]' '["locked",[],true]'
+    judge 'upstream timed out' "$lock"' | .sockets = "tcp 0 0 127.0.0.1:4001 127.0.0.1:5432 pid=5"'
+    assert_json .cause unknown
+}
+
 @test "site cause: busy workers are shown with the server that they wait for" {
     judge 'upstream timed out' "$pool_is_full"' | .processes = "/proc/5/cgroup:0::/system.slice/php.service"
         | .sockets = ([range(3) | "tcp 0 0 10.0.0.1:400\(.) 192.0.2.7:443 users:((\"php\",pid=5,fd=\(.)))"] | join("\n"))'

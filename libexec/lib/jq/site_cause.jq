@@ -38,11 +38,13 @@ def homes($programs):
     .server as $server | [.root, ($programs[] | select(.unit != $server and .pool == null or .container).paths[]) | strings | rtrimstr("/") | select(startswith("/") and (is_broad | not))]
     | unique | . as $all | map(. as $path | select(all($all[]; . as $other | $path | startswith($other + "/") | not)));
 
+def peers_of($facts; $program):
+    [$facts.processes | processes_of($program.owner // "none")] as $pids
+    | $facts.sockets | rows | select(startswith("tcp") and any(scan("pid=([0-9]+)")[0]; IN($pids[]))) | [splits(" +")][4];
+
 # Gives the address to which the program has most connections, if it has several. Busy workers often wait for another server.
 def busiest_peer($facts; $program):
-    [$facts.processes | processes_of($program.owner // "none")] as $pids
-    | [$facts.sockets | rows | select(startswith("tcp") and any(scan("pid=([0-9]+)")[0]; IN($pids[]))) | [splits(" +")][4]]
-    | group_by(.) | max_by(length) | if length > 1 then {address: .[0], count: length} else null end;
+    [peers_of($facts; $program)] | group_by(.) | max_by(length) | if length > 1 then {address: .[0], count: length} else null end;
 
 def restart_commands:
     if .container then [manager + ["restart", .container]] else [manager + ("reset-failed", "restart" | [.]) + .triggers + [.unit]] end;
@@ -89,22 +91,39 @@ def own_errors($facts):
 
 # ---- the databases
 
+# PostgreSQL says in the title of a process that it waits for a lock.
+def is_waiter: .comm == "postgres" and (.cmdline[0] // "" | test(" waiting *$"));
+def containers_with_waiters: [read_processes[] | select(is_waiter).owner | strings | select(test("^[0-9a-f]{64}$"))] | unique[];
+
+def read_container_place: capture("^(?<engine>docker|podman),(?<id>[^,]*),(?<name>[^,]*),(?<owner>[^,]*),(?<ports>[^,]*),(?<role>.*)") // null;
+
+# Behind a published port, a database sees only Docker's proxy as its client.
+def uses_ports($facts; $programs):
+    . as $ports | any($programs[] as $program | peers_of($facts; $program) | sub(".*:"; ""); IN($ports[]));
+
 # Gives each session that blocks others, and whether a program of the site is among those that wait.
 def blockers($facts; $programs):
     [$facts.waits | rows / " " | select(length > 6) | {engine: .[0], port: .[1], waiter: .[2], database: .[3], client: .[4], id: .[5], seconds: .[6], state: (.[7:] | join(" "))}]
     | select(. != []) | ($facts.processes | read_processes) as $processes | group_by([.engine, .port, .id])[] | . as $waits
-    | {processes: ($processes | with_entries(select(.value.comm != "postgres" or (.key | IN($waits[].waiter))))), sockets: $facts.sockets,
+    | (.[0].port | read_container_place) as $container
+    | {processes: ($processes | with_entries(select(.value.comm != "postgres"
+           or if $container then .value | .owner == $container.id and is_waiter else .key | IN($waits[].waiter) end))), sockets: $facts.sockets,
        mariadb: (map(select(.engine != "PostgreSQL") | "\(.database)\t\(.client)") | join("\n")),
        containers: [$programs[] | select(.container) | {Id: .owner, NetworkSettings: {Networks: [{IPAddress: .address[]}]}}]} as $known
-    | .[0] + {count: length, blocks_site: any(connected_owners($known; {databases: map(.database), container_databases: []}); IN($programs[].owner))};
+    | .[0] + {count: length, $container,
+              blocks_site: (any(connected_owners($known; {databases: map(.database), container_databases: []}); IN($programs[].owner))
+                            or ($container.ports // "" | . / "+" | uses_ports($facts; $programs)))};
 
 def blocker_text:
-    (if .id == "-" then "a session" else "the session \(.id)" end) + " of \(.engine)" + (if .state == "" then "" else " (\(.state), for \(.seconds) s)" end)
+    (if .id == "-" then "a session" else "the session \(.id)" end) + " of \(.engine)" + (.container | if . then " in the container \(.name)" else "" end)
+    + (if .state == "" then "" else " (\(.state), for \(.seconds) s)" end)
     + " holds a lock for which \(.count) \(if .count == 1 then "waits" else "wait" end) in the database \(.database)";
 
 def blocker_advice:
     if .id == "-" then "find the session that holds the lock: sudo \(.engine | ascii_downcase) -e 'SHOW FULL PROCESSLIST'"
     else "end that session, which rolls its transaction back: sudo " + if .engine != "PostgreSQL" then "\(.engine | ascii_downcase) -e 'KILL \(.id)'"
+        elif .container then .id as $id | .container
+            | [.engine, "exec", "--user", .owner, .name, "psql", "-X", "-U", .role, "-d", "postgres", "-c", "SELECT pg_catalog.pg_terminate_backend(\($id | tonumber? // 0))"] | command
         else "runuser -u postgres -- psql -X -p \(.port) -c 'SELECT pg_catalog.pg_terminate_backend(\(.id))'" end end;
 
 # A client that is no process of this host is known by its address.
