@@ -141,7 +141,7 @@ visitors_get_errors() {
     assert_output --partial 'caxton runbook service-down shop.test'
     refute_output --partial token
     run -1 as_user node-1 'sudo caxton runbook service-down shop.test --yes 2>&1'
-    assert_output --regexp 'were 5xx.*does not know the cause'
+    assert_output --partial 'mostly for /cart'
     run -0 as_user node-1 'sudo caxton health visitors shop.test --json'
     assert_json '.sites[].failing_path' /cart
 }
