@@ -43,6 +43,12 @@ pool_is_full='.logs += [{file: "/var/log/php.log", lines: ["[05-Jan-2027 04:00:0
     assert_json .cause unknown
 }
 
+@test "site cause: nginx that refuses its settings is not restarted before they are mended" {
+    judge 'upstream timed out' '.programs += [{name: "nginx.service", unit: "nginx.service", state: "failed", paths: [], descriptors: [], triggers: [],
+        lines: ["2027/01/05 04:20:48 [emerg] 5#5: cannot load certificate", "nginx: configuration file /etc/nginx/nginx.conf test failed"]}]'
+    assert_json '[.cause, .restart, (.text | endswith("cannot load certificate")), (.advice[0] | endswith("systemctl restart nginx.service"))]' '["bad_settings",[],true,true]'
+}
+
 @test "site cause: busy workers are shown with the server that they wait for" {
     judge 'upstream timed out' "$pool_is_full"' | .processes = "/proc/5/cgroup:0::/system.slice/php.service"
         | .sockets = ([range(3) | "tcp 0 0 10.0.0.1:400\(.) 192.0.2.7:443 users:((\"php\",pid=5,fd=\(.)))"] | join("\n"))'

@@ -77,7 +77,7 @@ def is_noise: test("\\[(notice|info|debug|warn)]|:(notice|info|debug)]|(open|sta
 def is_request: test("\"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) [^\"]*\" [0-9]{3}");
 def is_error: test("error|exception|fatal|panic|fail|denied|refused|cannot|can't|unable|killed|emerg|crit|too many|no space|out of memory|max_children|not found"; "i");
 def message:
-    sub(", client: .*|, referer:? .*"; "") | sub("^([0-9/]{10} [0-9:]{8} \\[[a-z]+] [0-9#]+: (\\*[0-9]+ )?|(\\[[^]]*] )+)"; "")
+    sub(", client: .*|, referer:? .*"; "") | sub("^[0-9/: ]+\\[emerg] [0-9#]+: "; "nginx: [emerg] ") | sub("^([0-9/]{10} [0-9:]{8} \\[[a-z]+] [0-9#]+: (\\*[0-9]+ )?|(\\[[^]]*] )+)"; "")
     | sub("^(FastCGI sent in stderr: \"|AH01071: Got error ')(PHP message: )?"; "") | .[:300];
 
 # Keeps the last of the lines that differ only in their numbers.
@@ -198,7 +198,8 @@ def named_fault:
       ["bad_settings", "refuses its code or its settings", "\\[emerg]|Syntax ?error|Parse error"],
       ["out_of_memory", "needs more memory than it may have", "Allowed memory size"]
     | . as [$cause, $words, $pattern] | ($look | said($pattern)) as $line | {$cause, text: "\($name) \($words): \($line)"}
-      + if $cause == "permissions" then {advice: [$line | denied_path | "see who owns that path, and who may use it: sudo namei -l \(quoted)"]} else {} end;
+      + {advice: [(select($cause == "permissions") | $line | denied_path | "see who owns that path, and who may use it: sudo namei -l \(quoted)"),
+                  ($look.program | select(.state | IN("failed", "stopped")) | "when that is mended, start it: sudo \(restart_commands | last | command)")]};
 
 def ended_program:
     .program as $program | (.errors | last | if . then "; its last error: " + . else "" end) as $error | ($program | state_text + $error) as $text
