@@ -12,12 +12,12 @@ export PARTS=${CX_SERVER:-shop}
 case $PARTS in
     shop)
         site=/etc/nginx/sites-available/blog.example.org application=/opt/shop last_name=shop.example.org service=nginx
-        client=(runuser -u shop -- psql -X -d shop -c) table=cards column=card
+        client=(runuser -u shop -- psql -X -d shop -c) table=cards column=card replaced='the database shop\.old-'
         deploy='mkdir added; install /bin/false added/answer; ln -sfT added current'
         ;;
     wordpress)
         site=/etc/apache2/sites-available/blog.conf application=/var/lib/wordpress/wp-content last_name=blog.example.org service=mysql
-        client=(mysql wordpress -e) table=wp_posts column=post_title
+        client=(mysql wordpress -e) table=wp_options column=option_value replaced='the databases of MariaDB or MySQL'
         deploy='mkdir added mu-plugins; echo "<?php broken();" >mu-plugins/broken.php; echo "another photo" >uploads/2026/photo.txt'
         ;;
 esac
@@ -154,7 +154,8 @@ assert_no_notice() {
     begin_block node-1 "Move to another server" 2
     reply "[y/N]" y
     end_block node-1
-    assert_output --regexp "stay behind.*\.cx-restore\.old-.*the database $PARTS.old."
+    assert_output --regexp 'stay behind.*\.cx-restore\.old-'
+    assert_output --regexp "stay behind.*$replaced"
     code=$(grep -oP -- '--finish \K[-0-9a-f]{14}' <<<"$output")
 
     begin_block node-2 "Move to another server" 3 "s/CODE/$code/"
