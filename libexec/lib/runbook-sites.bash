@@ -16,6 +16,19 @@ find_site_checks() {
         | {checks: map(select(.site | IN($sites[])))}'
 }
 
+# ask_sites_now FILE: runs the checks of the sites in FILE, and puts their failures there. What the hosts publish may be a minute old.
+ask_sites_now() {
+    local name checks
+    for name in $(jq -r '[.checks[] | select(.site).node_id] | unique[]' "$1" | ids_only); do
+        checks=$({ on_node "$name" bash -c 'cx-health run-checks websites --once --json || (($? == 1))' 2>/dev/null || true; } </dev/null |
+            jq -c --slurpfile published "$1" --arg node "$name" '
+                ([.services[].checks[]? | select(.status == "critical") | {"websites.\(.name)": {status, message}}] | add) as $failures
+                | $published[0] | .checks[] |= if .node_id == $node then . + $failures[.name] else . end') || checks=""
+        if [[ -n $checks ]]; then echo "$checks" >"$1"; fi
+    done
+    : >"$scratch/reason"
+}
+
 # find_visitor_errors NAME: prints {checks} for the warning that the site's visitors get errors. False if there is none.
 find_visitor_errors() {
     { command cx-health node --all --timeout 10s --json 2>/dev/null || true; } | jq -sce --arg name "$1" '
@@ -28,11 +41,11 @@ has_only_sites() {
     jq -e '.checks != [] and all(.checks[]; .site and .node_id)' <<<"$found" >/dev/null
 }
 
-# find_last_pass NODE SITE: prints when the failing checks of the site last passed. 0: that is not known.
+# find_last_pass NODE SITE: prints when all checks of the site last passed. 0: that is not known.
 find_last_pass() {
     # shellcheck disable=SC2016 # expanded on the host
     { on_node "$1" bash -c 'cat "$(cx-config get run_dir --raw)-services/results.json"' 2>/dev/null || true; } | jq -r --arg site "$2" '
-        [.services[].checks[]? | select(.site == $site and .status != "ok").passed_at | strings | .[:19] + "Z" | fromdate] | min' 2>/dev/null |
+        [.services[].checks[]? | select(.site == $site).passed_at | strings | .[:19] + "Z" | fromdate] | min' 2>/dev/null |
         integer 0
 }
 

@@ -476,11 +476,39 @@ END
     PATH=$BATS_TEST_TMPDIR/bin:$PATH
 }
 
-@test "service-down: restarts the unit where its checks fail, and waits until they pass" {
-    stand_in_systemd
+stand_in_remote() {
     export CX_REMOTE="$BATS_TEST_TMPDIR/remote"
     printf '#!/bin/bash\nexport CX_CONFIG=%s/$1/config.yaml\nexec "${@:3}"\n' "$BATS_TEST_TMPDIR" >"$CX_REMOTE"
     chmod +x "$CX_REMOTE"
+}
+
+@test "service-down: sees a site's failure before its next check, and restarts no web server that refuses its settings" {
+    local address
+    stand_in_systemd
+    stand_in_remote
+    sed -i s/oom-kill/exit-code/ "$BATS_TEST_TMPDIR/bin/systemctl"
+    sed -i 's,out of memory,nginx: configuration file /etc/nginx/nginx.conf test failed,' "$BATS_TEST_TMPDIR/bin/journalctl"
+    address=$(free_loopback)
+    start_daemon site python3 -m http.server --bind "$address" --directory "$CERTS" 8000
+    wait_until 30 bash -c ": </dev/tcp/$address/8000"
+    describe_service 1 shop <<<'{unit: shop, ready_within: 0s}'
+    describe_service 1 websites <<<"checks: {blog: {http: 'http://$address:8000/', interval: 1h}}"
+    start_members
+    wait_until 30 status_is critical shop.unit
+    wait_until 30 status_is ok websites.blog
+    stop_daemon site
+
+    run -1 --separate-stderr "$CX_ROOT/runbooks/service-down" "$address:8000" --phase detect
+    assert_output --partial websites.blog
+
+    run -1 --separate-stderr "$CX_ROOT/runbooks/service-down" shop --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
+    assert_output --partial "refuses its settings"
+    [[ ! -e $BATS_TEST_TMPDIR/did ]]
+}
+
+@test "service-down: restarts the unit where its checks fail, and waits until they pass" {
+    stand_in_systemd
+    stand_in_remote
     describe_service 1 shop <<<'{unit: shop, ready_within: 0s}'
     start_members
     wait_until 30 status_is critical shop.unit
