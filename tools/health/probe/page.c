@@ -345,9 +345,9 @@ static void judge_page(const struct visit *visit)
         probe_say(probe, CX_HEALTH_CRITICAL, ", but without the text \"%.80s\"", visit->text);
     } else if (visit->certificate_ends_ms != 0) {
         probe_say(probe,
-                  left_ms > warning_ms(visit->certificate_life_ms)   ? CX_HEALTH_OK
-                  : left_ms <= urgent_ms(visit->certificate_life_ms) ? CX_HEALTH_CRITICAL
-                                                                     : CX_HEALTH_WARNING,
+                  left_ms <= urgent_ms(visit->certificate_life_ms)    ? CX_HEALTH_CRITICAL
+                  : left_ms <= warning_ms(visit->certificate_life_ms) ? CX_HEALTH_WARNING
+                                                                      : CX_HEALTH_OK,
                   ", its %scertificate ends in %" PRId64 " days",
                   visit->is_end_of_issuer ? "issuer's " : "", left_ms / day_ms);
     }
