@@ -44,17 +44,18 @@ assert_backlog() { # UPDATES FINDINGS
 }
 
 @test "a phased update has no command and no date while apt puts it off, and is taken when this host's turn has come" {
-    publish halted 1 && publish due 1 && install_packages halted due
+    publish halted 1 && publish due 1 && publish user 1 && install_packages halted due user
+    publish user 2 "Depends: halted (>= 2)"
     publish halted 2 "Phased-Update-Percentage: 0"
     publish due 2 "Phased-Update-Percentage: 100"
     echo 'APT::Get::Never-Include-Phased-Updates "true";' >>"$APT_CONFIG" # apt ignores phases in a chroot
     apt-get update -qq
-    assert_backlog due=2 "phased: halted"
+    assert_backlog due=2 "phased: halted user"
     validate_schema cx-health-updates
     assert_json '[(.findings[] | select(.reason == "phased") | .since, .command), .first_seen.halted]' '[null,null,null]'
 
     sed -i s/Never-Include/Always-Include/ "$APT_CONFIG"
-    assert_backlog "due=2 halted=2" ""
+    assert_backlog "due=2 halted=2 user=2" ""
 }
 
 @test "origins take the security update, also when another source has a newer version" {

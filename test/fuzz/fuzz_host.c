@@ -28,6 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     backlog_read_sources(&log, text, patterns);
     backlog_read_versions(&log, text, patterns, &(cx_list){0});
     backlog_read_simulation(&log, text);
+    backlog_read_unphased(&log, text);
     json_decref(backlog_report(&log, NULL, 1));
     return 0;
 }

@@ -106,7 +106,6 @@ typedef struct offer {
     const char *name, *installed, *candidate;
     const char *allowed; /* the best newer version in the allowed sources; NULL: none */
     bool has_newer;      /* in a source that apt would use without a pin */
-    bool is_phased;      /* only some hosts get the candidate so far */
 } offer;
 
 /* Reads the lines of a package, and returns the line after them. The table has the newest version first. */
@@ -135,9 +134,6 @@ static char **read_offer(const backlog *log, char **line, offer *package)
         } else if (word == *line + strlen(" *** ")) {
             version = word;
             priority = strtol(rest, NULL, 10);
-            /* apt 2 and 3 word this alike, unlike what an upgrade says of it. */
-            if (strcmp(version, package->candidate) == 0)
-                package->is_phased = strstr(rest, "(phased ") != NULL;
         } else if (source != NULL && is_newer) {
             package->has_newer |= cx_json_int_or_zero(source, "priority") >= USUAL_PRIORITY;
             if (json_is_true(json_object_get(source, "allowed")) && priority > best) {
@@ -210,8 +206,6 @@ static void decide_update(backlog *log, const offer *package, backlog_reason kee
     else if (is_offered || package->has_newer)
         cx_list_add(&log->names[BACKLOG_EXCLUDED], package->name);
 
-    if (is_wanted && package->is_phased && strcmp(package->allowed, package->candidate) == 0)
-        cx_list_add(&log->phased, package->name);
     if (keeper != BACKLOG_PENDING || (is_offered && !is_wanted))
         pin_version(log, package->name, package->installed);
     else if (is_wanted && strcmp(package->allowed, package->candidate) != 0)
@@ -330,13 +324,21 @@ void backlog_read_simulation(backlog *log, const char *text)
         cx_list_take(&log->updates, cx_format("%s=%s", words.items[1],
                                               words.items[words.items[2][0] == '[' ? 3 : 2]));
     }
-    for (size_t i = 0; i < wanted.count; i++) {
-        const char *name = wanted.items[i];
-        backlog_reason reason =
-            cx_list_has(&log->phased, name) ? BACKLOG_PHASED : BACKLOG_KEPT_BACK;
+    for (size_t i = 0; i < wanted.count; i++)
+        if (!cx_list_has(&log->names[BACKLOG_PENDING], wanted.items[i]))
+            cx_list_add(&log->names[BACKLOG_KEPT_BACK], wanted.items[i]);
+}
 
-        if (!cx_list_has(&log->names[BACKLOG_PENDING], name))
-            cx_list_add(&log->names[reason], name);
+void backlog_read_unphased(backlog *log, const char *text)
+{
+    CX_AUTO(cx_list_free) cx_list kept = log->names[BACKLOG_KEPT_BACK];
+
+    log->names[BACKLOG_KEPT_BACK] = (cx_list){0};
+    for (size_t i = 0; i < kept.count; i++) {
+        CX_AUTO(cx_free) char *line = cx_format("\nInst %s ", kept.items[i]);
+
+        cx_list_add(&log->names[strstr(text, line) != NULL ? BACKLOG_PHASED : BACKLOG_KEPT_BACK],
+                    kept.items[i]);
     }
 }
 
@@ -371,7 +373,6 @@ void backlog_free(backlog *log)
         cx_list_free(&log->names[reason]);
     cx_list_free(&log->installed);
     cx_list_free(&log->updates);
-    cx_list_free(&log->phased);
     cx_buffer_free(&log->pins);
     cx_json_free(&log->packages);
     cx_json_free(&log->sources);

@@ -27,7 +27,6 @@ typedef struct backlog {
     cx_list names[BACKLOG_REASONS]; /* packages, units or sentences */
     cx_list installed;              /* NAME:ARCHITECTURE */
     cx_list updates;                /* NAME=VERSION that a turn installs, also new packages */
-    cx_list phased;                 /* packages whose update apt may put off */
     cx_buffer pins;                 /* apt_preferences(5) that keep apt to the decision */
     json_t *packages;               /* {NAME: {"source","held"}} */
     json_t *sources;                /* {FILE as apt names it: {"priority","allowed"}} */
@@ -37,7 +36,7 @@ typedef struct backlog {
 #define BACKLOG_DPKG_FORMAT \
     "${Package} ${Architecture} ${source:Package} ${db:Status-Want} ${db:Status-Status}\n"
 
-/* Call these four in this order. Each takes the output of a command. */
+/* Call these five in this order. Each takes the output of a command. */
 
 /* `dpkg-query -W -f BACKLOG_DPKG_FORMAT` */
 void backlog_read_packages(backlog *log, const char *text);
@@ -49,6 +48,8 @@ void backlog_read_versions(backlog *log, const char *text, const json_t *exclude
                            const cx_list *chosen);
 /* `apt-get upgrade --simulate` with the pins */
 void backlog_read_simulation(backlog *log, const char *text);
+/* The same with all phased updates. What only that installs is phased, or depends on a phased update. */
+void backlog_read_unphased(backlog *log, const char *text);
 
 /* {"updates","findings","first_seen"} of share/schemas/cx-health-updates.json. `first_seen` is that of the last report, or NULL.
  * New reference. */

@@ -192,19 +192,37 @@ static bool look_at_versions(const cx_config *config, const json_t *patching, ba
     return true;
 }
 
-/* Asks apt which of the wanted updates it can install. apt reads its pins only from a regular file. */
+/* Has apt plan an upgrade with our pins, which it reads only from a regular file. `option` may be NULL. */
+static bool plan_upgrade(const backlog *log, const char *option, char **text, cx_err *err)
+{
+    const char *const argv[] = {"apt-get",    "upgrade",
+                                "--simulate", "--with-new-pkgs",
+                                "-o",         "Dir::Etc::Preferences=/proc/self/fd/0",
+                                option,       NULL};
+    CX_AUTO(cx_fd_close) int fd = memfd_create("pins", MFD_CLOEXEC);
+
+    return cx_write_all(fd, cx_buffer_bytes(&log->pins), "the pins", err) &&
+           ask(argv, fd, text, err);
+}
+
+/* Asks apt which of the updates that it keeps back only wait for a phased one. After a failure, they stay kept back. */
+static void find_phased(backlog *log)
+{
+    CX_AUTO(cx_free) char *text = NULL;
+    cx_err ignored;
+
+    if (log->names[BACKLOG_KEPT_BACK].count > 0 &&
+        plan_upgrade(log, "-oAPT::Get::Always-Include-Phased-Updates=true", &text, &ignored))
+        backlog_read_unphased(log, text);
+}
+
+/* Asks apt which of the wanted updates it can install. */
 static void simulate_upgrade(backlog *log)
 {
-    static const char *const argv[] = {"apt-get",    "upgrade",
-                                       "--simulate", "--with-new-pkgs",
-                                       "-o",         "Dir::Etc::Preferences=/proc/self/fd/0",
-                                       NULL};
-    CX_AUTO(cx_fd_close) int fd = memfd_create("pins", MFD_CLOEXEC);
     CX_AUTO(cx_free) char *text = NULL;
     cx_err err;
 
-    if (cx_write_all(fd, cx_buffer_bytes(&log->pins), "the pins", &err) &&
-        ask(argv, fd, &text, &err))
+    if (plan_upgrade(log, NULL, &text, &err))
         backlog_read_simulation(log, text);
     else if (strstr(err.message, "Unmet dependencies") == NULL) /* apt's words */
         cx_list_add(&log->names[BACKLOG_PROBLEM], err.message);
@@ -271,6 +289,7 @@ static bool look_at_apt(const cx_config *config, const json_t *patching, backlog
         return false;
     cx_buffer_add_text(&log->pins, own_pins.size > 0 ? (const char *)own_pins.data : "");
     simulate_upgrade(log);
+    find_phased(log);
     look_at_lists(config, &apt, log);
     if (patching != NULL && json_object_get(log->packages, "unattended-upgrades") != NULL &&
         strcmp(apt.unattended, "0") != 0 && strcmp(apt.periodic, "0") != 0)
