@@ -122,6 +122,29 @@ is_judged() {
     wait_until 20 is_judged '[[false,false],[false,false]]'
 }
 
+@test "an eleventh kit retires the oldest only if a person agrees, and belongs to the user who has typed sudo" {
+    local before command='cx-backup kit --output home/kit.age --passphrase-file passphrase --timeout 1ms'
+    ((EUID == 0)) || skip "needs root"
+    need age-keygen
+    list_recipients() { jq -c "[.recovery[].recipient]$1" old/node-1/data-settings/current/version.json; }
+    make_cluster 1
+    make_kit
+    for _ in {2..10}; do
+        on old/node-1 cx-config add-recipient "$(age-keygen 2>/dev/null | age-keygen -y)" --ca "$(printf %064d 0)" >/dev/null
+    done
+    before=$(list_recipients '[1:]')
+    install -d -o 4711 home
+
+    run ! on old/node-1 sh -c "$command" <<<y
+    run ! on old/node-1 script -qec "$command" /dev/null <<<n
+    [[ ! -e home/kit.age ]]
+    run -0 on old/node-1 env SUDO_UID=4711 script -qec "$command" /dev/null <<<""
+
+    assert_output --partial "Retire the oldest, of 20"
+    assert_equal "$(list_recipients '[:-1]')" "$before"
+    assert_equal "$(stat -c '%u %a' home/kit.age)" "4711 600"
+}
+
 @test "a recovery by an older cx than the lost host's says so" {
     make_cluster 1
     make_kit

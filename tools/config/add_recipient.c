@@ -10,7 +10,7 @@
 enum { DESCRIPTION_MAX = 8192 };
 
 struct recipient_options {
-    const char *ca, *cx;
+    const char *ca, *cx, *replace;
     cx_list destinations, storage_keys;
     int64_t backup_format;
     bool retire_old;
@@ -27,6 +27,8 @@ static const cx_option options[] = {
      "the newest format of backups that the kit restores without cx"},
     {"cx", CX_TEXT(struct recipient_options, cx), "JSON", NULL,
      "the cx that has made the kit, as in its kit.json"},
+    {"replace", CX_TEXT(struct recipient_options, replace), "RECIPIENT", NULL,
+     "drop this recipient"},
     {"retire-old", CX_FLAG(struct recipient_options, retire_old), NULL, NULL,
      "drop the other recipients"},
     {0},
@@ -63,7 +65,8 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_free) char *ca = cx_hex((cx_bytes){digest, sizeof digest});
 
     json_array_foreach (json_object_get(newest.manifest, "recovery"), at, entry)
-        if (!option->retire_old && !cx_json_has_text(entry, "recipient", recipient))
+        if (!option->retire_old && !cx_json_has_text(entry, "recipient", recipient) &&
+            !cx_json_has_text(entry, "recipient", option->replace ?: recipient))
             json_array_append(recovery, entry);
     if (json_array_size(recovery) >= CX_SETTINGS_RECOVERY_MAX)
         return cx_fail(err, CX_TOO_LARGE, "the settings have %d recovery recipients already",

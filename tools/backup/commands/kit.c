@@ -348,6 +348,7 @@ static bool keep_earlier(const cx_run *run, const cx_config *config, const char 
               output, path);
     if (!cx_create(path, 0600, cx_buffer_bytes(&sealed), err))
         return false;
+    kit_give_to_caller(path);
     cx_kit_note_written(config, path);
     kit->earlier_path = CX_TAKE(path);
     return true;
@@ -440,6 +441,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
         !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
         !cx_kit_read(option->output, passphrase, NULL, &opened, err))
         return false;
+    kit_give_to_caller(option->output);
     cx_kit_note_written(config, option->output);
     cx_kit_note_given(run, NULL, option->passphrase_file);
     if (!kit->is_for_cluster)

@@ -29,7 +29,8 @@ typedef struct kit_cluster {
     int backup_format; /* like this */
     const json_t *cx;  /* and this, which is borrowed */
     char *recipient;
-    char *ca; /* fingerprint */
+    char *retired; /* the recipient of the oldest kit, if that makes room */
+    char *ca;      /* fingerprint */
     cx_list destinations, repos;
     cx_list storage_keys; /* record_digest of each access key id, and kit_sftp_digest */
     bool lacks_credentials;
@@ -72,3 +73,7 @@ CX_MUST_CHECK bool kit_choose_output(const char **path, cx_err *err);
 /* Reads the passphrase of a new kit from a file. Without one (NULL) it asks twice on the terminal. */
 CX_MUST_CHECK bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase,
                                            cx_err *err);
+/* Asks whether the kit of that time may stop opening later backups. False without a terminal. */
+bool kit_may_retire(const char *made_at);
+/* Gives the kit to the user who has typed sudo, if its directory is that user's: they must be able to copy it away. */
+void kit_give_to_caller(const char *path);

@@ -1,9 +1,14 @@
 /* The file and the passphrase of a new kit: part of kit.h. */
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/io.h"
 #include "command/kit_keys.h"
+#include "config/settings.h"
 #include "kit.h"
 
 enum { PASSPHRASE_MIN = 8 };
@@ -39,4 +44,27 @@ bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase, c
     return cx_kit_read_passphrase(NULL, &again, NULL, err) &&
            (strcmp(*passphrase, again) == 0 ||
             cx_fail(err, CX_INVALID, "the two passphrases differ"));
+}
+
+bool kit_may_retire(const char *made_at)
+{
+    char reply[16];
+
+    if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+        return false;
+    fprintf(stderr,
+            "The backups can be encrypted for only %d kits. Retire the oldest, of %.10s?\n"
+            "It then opens only the backups made until now. All other kits keep working. [Y/n] ",
+            CX_SETTINGS_RECOVERY_MAX, made_at);
+    return fgets(reply, sizeof reply, stdin) != NULL && strspn(reply, "yY\n") > 0;
+}
+
+void kit_give_to_caller(const char *path)
+{
+    CX_AUTO(cx_free) char *copy = cx_strdup(path);
+    const uid_t caller = (uid_t)strtoul(getenv("SUDO_UID") ?: "0", NULL, 10);
+    struct stat directory;
+
+    if (caller != 0 && stat(dirname(copy), &directory) == 0 && directory.st_uid == caller)
+        (void)!lchown(path, caller, (gid_t)-1);
 }

@@ -147,11 +147,30 @@ static bool add_recipient(const cx_run *run, const kit_cluster *cluster, const c
     cx_list_take(&argv, cx_json_line(cluster->cx));
     if (cluster->retires_old)
         cx_list_add(&argv, "--retire-old");
+    if (cluster->retired != NULL)
+        cx_list_take(&argv, cx_format("--replace=%s", cluster->retired));
     return run_tool(run, &argv, certificate, err);
+}
+
+/* No kit stops working unless a person has agreed. */
+static bool make_room(const json_t *recovery, kit_cluster *cluster, cx_err *err)
+{
+    const json_t *oldest = json_array_get(recovery, 0);
+
+    if (json_array_size(recovery) < CX_SETTINGS_RECOVERY_MAX)
+        return true;
+    if (!kit_may_retire(cx_json_text_or_empty(oldest, "made_at")))
+        return cx_fail(err, CX_TOO_LARGE, "the backups are encrypted for %d kits already",
+                       CX_SETTINGS_RECOVERY_MAX) ||
+               cx_hint(err, "on a terminal, `sudo caxton backup kit` offers to retire the oldest. "
+                            "--from KIT renews that kit, and --retire-old retires all");
+    cluster->retired = cx_strdup(cx_json_text_or_empty(oldest, "recipient"));
+    return true;
 }
 
 void kit_cluster_free(kit_cluster *cluster)
 {
+    cx_free(&cluster->retired);
     cx_free(&cluster->recipient);
     cx_free(&cluster->ca);
     cx_list_free(&cluster->destinations);
@@ -173,14 +192,11 @@ bool kit_choose_identities(const cx_config *config, const cx_kit_content *old, c
     /* A recipient that the settings lack may have been retired. */
     if (!cluster->retires_old && cx_json_find(recovery, "recipient", earlier) != NULL) {
         cluster->recipient = cx_strdup(earlier);
-    } else if (!cluster->retires_old && json_array_size(recovery) >= CX_SETTINGS_RECOVERY_MAX) {
-        return cx_fail(err, CX_TOO_LARGE, "the backups are encrypted for %d kits already",
-                       CX_SETTINGS_RECOVERY_MAX) ||
-               cx_hint(err, "`sudo caxton backup kit` renews one of them with --from, or drops "
-                            "them with --retire-old");
     } else {
         CX_AUTO(cx_free_secret) char *identity = NULL;
 
+        if (!cluster->retires_old && !make_room(recovery, cluster, err))
+            return false;
         cx_age_generate(&identity, &cluster->recipient);
         cx_buffer_addf(identities, "%s\n", identity);
     }
