@@ -105,3 +105,94 @@ END
     assert_output $'/srv/api/venv\t1\n/srv/shop/node_modules\t2\n/srv/tool\t2'
     output=$(<facts) assert_json .packages '[{"name":"libz"}]'
 }
+
+@test "CPU: an image of the lost host's is missing, also a saved one that Docker has not loaded, and none that was pulled or built anew" {
+    need_host dpkg
+    install -D /dev/stdin bin/docker <<'END'
+#!/bin/bash
+case ${*: -1} in
+    loaded:1) echo riscv64 ;;
+    pulled:1 | rebuilt:1) dpkg --print-architecture ;;
+    *) exit 1 ;;
+esac
+END
+    describe_hosts "debian 13 trixie" "debian 13 trixie" '.architecture = "riscv64"
+        | .images = [{names: [("loaded:1", "unloaded:1", "rebuilt:1") | [.]][], file: "image.tar"}, {names: [("pulled:1", "unpulled:1") | [.]][], file: ""}]'
+
+    run -0 on_host <<<'PATH=$PWD/bin:$PATH option[rehearse]=false; report_foreign_images'
+
+    assert_equal "$(jq -r .what <<<"$output" | xargs)" "CPU of image loaded:1 CPU of image unloaded:1"
+}
+
+@test "systems: on a terminal both are named before the question, Enter stops, and only a y or --yes goes on" {
+    local script='option[node_id]=shop host_config=$PWD/config rest_mode=aside; check_room() { :; }; compare_systems; confirm_rest "" </dev/tty; echo went on'
+    need_host dpkg script
+    export -f on_host
+    on_terminal() { SHELL=/bin/bash script -qec "on_host <<<$(printf %q "$1")" /dev/null; }
+    describe_hosts "ubuntu 26.04 resolute" "debian 13 trixie"
+
+    run ! on_terminal "$script" <<<""
+    assert_regex "$output" 'shop is Ubuntu 26.04.*another distribution.*Go on with this system\? \[y/N\].*not confirmed'
+    run -0 on_terminal "$script" <<<y
+    assert_output --partial "went on"
+    run -0 on_terminal "option[yes]=true; $script" </dev/null
+    refute_output --partial "Go on"
+    describe_hosts "debian 12 bookworm" "debian 13 trixie"
+    run -0 on_terminal "$script" </dev/null
+    refute_output --partial "Go on"
+}
+
+# snapd needs its store and a kernel that mounts snaps, so `snap` and the request to snapd are stand-ins.
+@test "snaps: with a backup of 0.6.0, one from a file gets its revision and its settings again, and one that the store lacks is named with its file" {
+    need_host dpkg
+    mkdir -p backup/var/lib/snapd/snaps snapd
+    echo '{}' >snapd/state.json
+    echo "own build" >backup/var/lib/snapd/snaps/notes_x3.snap
+    jq -n '{data: {snaps: {notes: {current: "x3", active: true}, gone: {current: "7", active: true}},
+        config: {notes: {port: 81, login: {password: "secret"}}, gone: {port: 82}, core: {proxy: "old"}}}}' >backup/var/lib/snapd/state.json
+    install -D /dev/stdin bin/snap <<'END'
+#!/bin/bash -e
+[[ $1 == install ]] || exit 0
+cat "${*: -1}" >>installed
+jq -n --arg current "x$(wc -l <installed)" '{data: {snaps: {notes: {$current, active: true}}}}' >snapd/state.json
+END
+    describe_hosts "debian 13 trixie" "debian 13 trixie" '.packages = [{name: "snapd"}]'
+
+    run -0 on_host <<'END'
+        mount -t tmpfs none /var/lib && ln -s "$PWD/snapd" /var/lib/snapd
+        PATH=$PWD/bin:$PATH option[rehearse]=false
+        for name in choose_backup systemctl hold_units; do eval "$name() { :; }"; done
+        is_planned() { false; }
+        fetch_files() { install -D "backup$5" "$1$5"; }
+        curl() { echo "${*: -1} $(cat)" >>requests && echo '{"change": "1"}'; }
+        install_snaps
+        report_snaps
+END
+
+    assert_equal "$(uniq installed) $(jq -r .data.snaps.notes.current snapd/state.json)" "own build x3"
+    assert_equal "$(<requests)" 'http://snapd/v2/snaps/notes/conf {"port":81,"login":{"password":"secret"}}'
+    assert_json '[.what, (.reason | sub(".*/old/"; ""))]' '["snap gone","var/lib/snapd/snaps/gone_7.snap"]'
+    output=$(<recovering) assert_json '.notes // []' '[]'
+}
+
+@test "snaps: the trial of a move is not tried if one of the team's listens on a port or runs containers" {
+    local change expected
+    need_host dpkg
+    while IFS=';' read -r change expected; do
+        describe_hosts "debian 13 trixie" "debian 13 trixie" ".running = [\"snap.docker.dockerd.service\", \"snap.idle.main.service\"] | $change"
+        run -0 on_host <<'END'
+            source "$lib/recover/rehearse.bash"
+            source "$lib/move/trial.bash"
+            is_planned() { false; }
+            has_all_files() { true; }
+            boot_copy() { echo booted >"$scratch/reason" && false; }
+            try_services
+            cat "$scratch/trial.json"
+END
+        assert_json '.reason | split(",")[0]' "$expected"
+    done <<'END'
+.inventory.port = {"80/tcp": "public nginx.service", "81/tcp": "local snap.oracle-cloud-agent.main.service"};booted
+.inventory.port = {"80/tcp": "public snap.cloud.apache.service"};they need snap.cloud.apache.service
+.containers = [{}];they need snap.docker.dockerd.service
+END
+}

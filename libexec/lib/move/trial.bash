@@ -124,11 +124,15 @@ take_judgement() {
 
 # try_services: a step.
 try_services() {
-    local judgement
+    local judgement snap_units
     ! is_planned || return 0
     rm -f "$kept/trial.log"
+    snap_units=$(list_serving_snap_units | name_some)
     if ! has_all_files || [[ -s $scratch/lacking-images ]]; then
         skip_trial "this server does not have all their files and images yet"
+        return
+    elif [[ -n $snap_units ]]; then
+        skip_trial "they need $snap_units, and no snap runs in a copy of this server"
         return
     elif ! boot_copy; then
         skip_trial "$(<"$scratch/reason")"

@@ -34,13 +34,45 @@ list_lacking_connections() {
 
 # install_snap NAME REVISION CHANNEL MODE [OWN_REVISION]: the data of a snap is below the number of its revision, which another CPU lacks.
 install_snap() {
-    local file=$snapd_directory/snaps/$1_$2.snap verb=${5:+refresh} options=(${3:+"--channel=$3"} ${4:+"$4"})
+    local file=$snapd_directory/snaps/$1_$2.snap verb=${5:+refresh} count=1 options=(${3:+"--channel=$3"} ${4:+"$4"})
     if [[ $2 == x* ]]; then
         fetch_files "$kept/work/snap" '{only: [$file]}' --arg file "$file" || return
-        quietly timeout 15m snap install --dangerous ${4:+"$4"} "$kept/work/snap$file"
+        # Only a further installation counts from x1 to x2. Beyond x29 that takes too long, and report_snaps says how to copy the data.
+        if [[ $2 == x?([12])[0-9] ]]; then count=${2#x}; fi
+        while ((count-- > 0)); do
+            quietly timeout 15m snap install --dangerous ${4:+"$4"} "$kept/work/snap$file" || return
+        done
     elif is_other_cpu || ! quietly timeout 15m snap "${verb:-install}" "--revision=$2" "${options[@]}" "$1"; then
         quietly timeout 15m snap install "${options[@]}" "$1"
     fi
+}
+
+# fetch_snap_state: prints the path of the lost host's state. The file is absent if snapd has never run.
+fetch_snap_state() {
+    fetch_files "$kept/work/snapd" '{only: [$file]}' --arg file "$snapd_directory/state.json" >&2 || true
+    echo "$kept/work/snapd$snapd_directory/state.json"
+}
+
+# tell_snapd_settings NAME <JSON: does what `snap set` does. That would show the values, such as passwords, in the list of processes.
+tell_snapd_settings() {
+    local change
+    change=$(curl --silent --max-time 60 --unix-socket /run/snapd.socket --request PUT --header 'Content-Type: application/json' \
+        --data-binary @- "http://snapd/v2/snaps/$1/conf" | jq -er .change) && quietly timeout 5m snap watch "$change"
+}
+
+# restore_snap_settings: gives each snap that is here the values of `snap set` that it lacks.
+restore_snap_settings() {
+    local state name own settings
+    state=$(fetch_snap_state)
+    [[ -s $state ]] || return 0
+    while IFS=$'\x1f' read -r name _ _ _ _ _ own; do
+        [[ -n $own ]] || continue
+        settings=$(jq -c --arg name "$name" --slurpfile own "$snapd_directory/state.json" '
+            .data.config[$name] // {} | with_entries(select(.value != $own[0].data.config[$name][.key]))' "$state")
+        if [[ $settings != '{}' ]] && ! tell_snapd_settings "$name" <<<"$settings"; then
+            add_note "The snap $name has not taken its values of \`snap set\`. To see them: sudo jq '.data.config[\"$name\"]' $kept/old$snapd_directory/state.json"
+        fi
+    done < <(list_old_snaps)
 }
 
 # note_old_snaps: false if the lost host had no snapd.
@@ -50,8 +82,7 @@ note_old_snaps() {
     if [[ $(old_value .snap_state) != null ]]; then
         old_value .snap_state >"$kept/work/snaps.json"
     else
-        fetch_files "$kept/work/snap" '{only: [$file]}' --arg file "$snapd_directory/state.json" || true # snapd may never have run
-        read_snap_state "$kept/work/snap$snapd_directory/state.json" >"$kept/work/snaps.json"
+        read_snap_state "$(fetch_snap_state)" >"$kept/work/snaps.json"
     fi
 }
 
@@ -71,9 +102,9 @@ install_snaps() {
         fi
     done < <(list_old_snaps)
     while read -r plug slot; do quietly timeout 5m snap connect "$plug" "$slot" || true; done < <(list_lacking_connections)
-    rm -rf "$kept/work/snap"
+    restore_snap_settings
+    rm -rf "$kept"/work/{snap,snapd}
     hold_units
-    add_note "What you had told snaps with \`snap set\` does not come back. It is in $kept/old$snapd_directory/state.json."
 }
 
 # ---- what has not come back
@@ -84,19 +115,20 @@ has_stranded_data() {
 }
 
 report_snaps() {
-    local name type revision channel mode is_active own command connection
+    local name type revision channel mode is_active own command connection file
     [[ -s $kept/work/snaps.json && -n $(list_old_snaps) ]] || return 0
     if ${option[rehearse]}; then
         add_note "A rehearsal installs no snaps, so these were not tried: $(list_old_snaps | cut -d $'\x1f' -f 1 | name_some)."
         return
     fi
     while IFS=$'\x1f' read -r name type revision channel mode is_active own; do
+        file=$kept/old$snapd_directory/snaps/${name}_$revision.snap
         command="sudo snap install ${channel:+--channel=$channel }${mode:+$mode }$name"
-        if [[ $revision == x* ]]; then command="sudo snap install --dangerous ${mode:+$mode }$kept/old$snapd_directory/snaps/${name}_$revision.snap"; fi
+        if [[ $revision == x* ]]; then command="sudo snap install --dangerous ${mode:+$mode }$file"; fi
         if [[ $revision == x* ]] && is_other_cpu; then command="build it for this CPU, and install it with sudo snap install --dangerous FILE"; fi
         if [[ -z $own && $type == app ]]; then
             type -P snap >/dev/null || command="sudo apt install snapd && $command"
-            add_unfit "snap $name" "the lost host had it, and it is not installed here (see $kept/packages.log)" "$command"
+            add_unfit "snap $name" "the lost host had it, and it is not installed here (see $kept/packages.log). Its old file is $file" "$command"
         elif [[ -n $own && $own != "$revision" ]] && has_stranded_data "$name" "$revision"; then
             add_unfit "snap $name" "it has the revision $own here, and its data is in /var/snap/$name/$revision" \
                 "stop it, copy the data with sudo cp -a /var/snap/$name/$revision/. /var/snap/$name/$own, start it, and remove the old directory"
@@ -105,4 +137,12 @@ report_snaps() {
     while IFS= read -r connection; do
         add_unfit "snap connection $connection" "the lost host had it" "sudo snap connect $connection"
     done < <(list_lacking_connections)
+}
+
+# ---- the trial of a move, whose copy can mount no snap
+
+# list_serving_snap_units: prints those of the team that listen on a port, or run containers.
+list_serving_snap_units() {
+    old_value '(.inventory.port[]? | split(" ")[1]), (select(.containers | length > 0).running[] | select(startswith("snap.docker.")))' |
+        only_restored | grep '^snap[.]' || true
 }
