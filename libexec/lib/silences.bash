@@ -31,17 +31,17 @@ silence_reboot() {
     add_silence '*' "$1" "$2"
 }
 
-# keep_node_silenced NODE: for work of unknown length. The silence is renewed, so it ends soon after this script does.
+# keep_node_silenced NODE: with its services, for work of unknown length. The silence is renewed, so it ends soon after this script does.
 keep_node_silenced() {
     ! is_dry_run || return 0
-    silence_node "$1" 300
+    add_silence '*' "$1" 300
     touch "$scratch/silenced"
     (
         close_inherited
         while true; do
             timeout 120 tail --pid $$ --follow /dev/null || true
             [[ -e /proc/$$ && -e $scratch/silenced ]] || break
-            silence_node "$1" 300
+            add_silence '*' "$1" 300
         done </dev/null &>/dev/null &
     )
 }
