@@ -33,6 +33,16 @@ struct transfer {
 
 /* ---- the request */
 
+/* A buffer that grows by itself is copied and cleared again and again, and ends up to twice as large. */
+static void reserve_body(const struct transfer *transfer)
+{
+    curl_off_t size = 0;
+
+    cx_curl->easy_getinfo(transfer->handle, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
+    if (size > 0 && (uint64_t)size <= transfer->request->answer_max)
+        cx_buffer_reserve_raw(&transfer->answer->body, (size_t)size);
+}
+
 static size_t on_body(char *data, size_t size, size_t count, void *arg)
 {
     struct transfer *transfer = arg;
@@ -43,6 +53,8 @@ static size_t on_body(char *data, size_t size, size_t count, void *arg)
         transfer->is_cut = transfer->request->answer_cut;
         return 0;
     }
+    if (transfer->answer->body.capacity == 0)
+        reserve_body(transfer);
     cx_buffer_add(&transfer->answer->body, data, count);
     if (transfer->request->moved)
         transfer->request->moved(count, false, transfer->request->moved_arg);

@@ -9,7 +9,7 @@
 #include "seal/sha256.h"
 
 enum {
-    AHEAD_MAX = 32,
+    AHEAD_MAX = 48,
     THREAD_BYTES = 4 * 1024 * 1024, /* of packs that are ahead */
 };
 

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/io.h"
+#include "repo/flow.h"
 #include "repo/home.h"
 #include "restore.h"
 
@@ -14,6 +15,8 @@ static void keep_buffers(int bytes)
 {
     mallopt(M_MMAP_THRESHOLD, bytes);
     mallopt(M_TRIM_THRESHOLD, 2 * bytes);
+    /* Else each thread that waits for the storage would keep buffers of its own. */
+    mallopt(M_ARENA_MAX, (int)cx_flow_processors() + 1);
 }
 
 bool restore_config(const cx_run *run, cx_config **config, cx_err *err)

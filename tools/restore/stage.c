@@ -23,6 +23,7 @@ struct restoring {
     restore_job *job;
     const char *component;
     cx_extract *extracts[RESTORE_PLACES_MAX];
+    cx_extract *last;    /* of those, that has got an entry */
     cx_extract *current; /* of the entry under way; NULL: it has no place */
     restore_place *place;
     char *path;       /* of the entry below the place */
@@ -112,7 +113,9 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     cx_free(&restoring->path);
     restoring->path = cx_strdup(below);
     restoring->place = place;
-    restoring->current = restoring->extracts[at];
+    if (restoring->last != NULL && restoring->last != restoring->extracts[at])
+        cx_extract_close_files(restoring->last);
+    restoring->current = restoring->last = restoring->extracts[at];
     restoring->is_at_start = entry->kind == CX_TAR_FILE;
     restoring->size = entry->kind == CX_TAR_FILE ? entry->size : -1;
     return cx_extract_begin(restoring->current, &moved, err);

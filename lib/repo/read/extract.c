@@ -34,6 +34,13 @@ static void free_ids(cx_map **ids)
     cx_map_close(ids);
 }
 
+void cx_extract_close_files(cx_extract *extract)
+{
+    for (size_t i = 0; i < extract->cached_count && i < CACHED_FILES; i++)
+        cx_fd_close(&extract->cached[i]);
+    extract->cached_count = 0;
+}
+
 bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err)
 {
     cx_extract *new_extract;
@@ -72,6 +79,7 @@ void cx_extract_close(cx_extract **owner)
     cx_fd_close(&extract->top);
     cx_extract_close_parent(&extract->parent);
     cx_fd_close(&extract->file);
+    cx_extract_close_files(extract);
     cx_free(&extract->path);
     cx_free(&extract->name);
     free_ids(&extract->users);
@@ -348,6 +356,20 @@ bool cx_extract_hole(cx_extract *extract, int64_t size, cx_err *err)
            cx_extract_fail(extract, extract->path, err);
 }
 
+/* Closes the file, but only when some more are written. By then it is on the disk, and its pages can hold the next files. So a
+ * large restore takes little memory from others, and does not touch new memory all the time, which is slow in a virtual machine. */
+static void close_later(cx_extract *extract)
+{
+    int *oldest = &extract->cached[extract->cached_count % CACHED_FILES];
+
+    if (extract->cached_count++ >= CACHED_FILES) {
+        (void)posix_fadvise(*oldest, 0, 0, POSIX_FADV_DONTNEED);
+        cx_fd_close(oldest);
+    }
+    *oldest = extract->file;
+    extract->file = -1;
+}
+
 bool cx_extract_end(cx_extract *extract, cx_err *err)
 {
     bool done;
@@ -359,7 +381,7 @@ bool cx_extract_end(cx_extract *extract, cx_err *err)
          cx_extract_set_attributes(extract, extract->file, &extract->attributes, &extract->lost)) ||
         cx_extract_fail(extract, extract->path, err);
     start_writing(extract, SMALL_MAX);
-    cx_fd_close(&extract->file);
+    close_later(extract);
     return done;
 }
 
@@ -368,6 +390,7 @@ bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed, cx_
     const char *name;
 
     cx_fd_close(&extract->file);
+    cx_extract_close_files(extract); /* else it might keep its room on the disk */
     if (!cx_tar_check_path(path, err) || !cx_extract_wait(extract, err) ||
         !cx_extract_open_parent(extract, &extract->parent, path, &name, err))
         return false;
@@ -390,6 +413,7 @@ bool cx_extract_take(cx_extract *extract, const cx_tar_entry *entry, int folder,
 
 bool cx_extract_finish(cx_extract *extract, cx_err *err)
 {
+    cx_extract_close_files(extract);
     if (!cx_extract_wait(extract, err))
         return false;
     /* From the inside out. */

@@ -22,6 +22,8 @@ typedef struct cx_extract cx_extract;
 
 CX_MUST_CHECK bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err);
 void cx_extract_close(cx_extract **owner);
+/* Closes the last few large files, which stay open after their end. For a caller that goes on with another extract. */
+void cx_extract_close_files(cx_extract *extract);
 /* Whose the folder will be: what the backup says is root's will be his. Without a call, the owner of the first entry.
  * For a copy of what is here already, where each owner is true, 0. */
 void cx_extract_set_owner(cx_extract *extract, uid_t uid, gid_t gid);

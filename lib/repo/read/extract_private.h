@@ -10,6 +10,7 @@
 enum {
     NEW_FILE_FLAGS = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
     BATCH_ENTRIES = 256,
+    CACHED_FILES = 16,
 };
 
 struct folder { /* whose attributes come last: writing into it would change them */
@@ -58,10 +59,12 @@ struct cx_extract {
     cx_flow *flushing; /* NULL until it is needed */
     _Atomic bool is_flushing;
     size_t unflushed_batches;
-    cx_flow *flow;       /* NULL: no thread is at work */
-    struct batch *batch; /* that is being filled */
-    bool is_small;       /* the entry under way is the last of the batch */
-    int file;            /* the entry under way, when it is another file */
+    cx_flow *flow;            /* NULL: no thread is at work */
+    struct batch *batch;      /* that is being filled */
+    bool is_small;            /* the entry under way is the last of the batch */
+    int file;                 /* the entry under way, when it is another file */
+    int cached[CACHED_FILES]; /* a ring of the large files before it */
+    size_t cached_count;      /* that have entered the ring */
     bool is_sparse;
     int64_t written;        /* bytes of that file, holes included */
     size_t unstarted_bytes; /* written since the last sync_file_range */
