@@ -362,22 +362,56 @@ void cx_catalog_write_notes(cx_catalog *catalog, bool clears)
         }
 }
 
+struct upload {
+    const cx_repo *repo;
+    const cx_packed *object;
+    size_t copy;
+    cx_bytes stored;
+    bool *is_stored;
+};
+
+static bool put_copy(void *arg, cx_err *err)
+{
+    const struct upload *upload = arg;
+    CX_AUTO(cx_free) char *key = cx_packed_key(upload->repo, upload->object, upload->copy);
+
+    *upload->is_stored = cx_dest_put(upload->repo->dest, key, upload->stored, CX_PUT_LATER, err);
+    return *upload->is_stored;
+}
+
+bool cx_packed_put(const cx_repo *repo, const cx_packed *object, cx_bytes stored, bool is_stored[2],
+                   cx_err *err)
+{
+    struct upload uploads[2];
+    cx_dest_errand errands[2];
+    size_t count = 0;
+
+    for (size_t i = 0; i < cx_packed_copies(object); i++)
+        if (!is_stored[i]) {
+            uploads[i] = (struct upload){repo, object, i, stored, &is_stored[i]};
+            errands[count++] = (cx_dest_errand){put_copy, &uploads[i]};
+        }
+    return cx_dest_run_errands(repo->dest, errands, count, err);
+}
+
 bool cx_catalog_put(cx_catalog *catalog, uint32_t number, cx_bytes stored, int64_t *stored_bytes,
                     cx_err *err)
 {
     cx_packed *object = &catalog->objects[number];
+    bool was_stored[2], is_stored[2];
 
     object->stored_bytes = (uint32_t)stored.size;
-    for (size_t i = 0; i < cx_packed_copies(object); i++) {
-        CX_AUTO(cx_free) char *key = cx_packed_key(catalog->repo, object, i);
+    for (size_t i = 0; i < 2; i++)
+        was_stored[i] = is_stored[i] =
+            catalog->is_listed && cx_catalog_has_copy(catalog, number, i);
 
-        if (catalog->is_listed && cx_catalog_has_copy(catalog, number, i))
-            continue;
-        if (!cx_dest_put(catalog->repo->dest, key, stored, CX_PUT_LATER, err))
-            return false;
-        object->copies[i] =
-            (cx_copy){INT64_MAX, object->stored_bytes, object->copies[i].note, false};
-        *stored_bytes += (int64_t)stored.size;
-    }
-    return true;
+    const bool is_done = cx_packed_put(catalog->repo, object, stored, is_stored, err);
+
+    for (size_t i = 0; i < 2; i++)
+        if (is_stored[i] && !was_stored[i]) {
+            object->copies[i] =
+                (cx_copy){INT64_MAX, object->stored_bytes, object->copies[i].note, false};
+            *stored_bytes += (int64_t)stored.size;
+        }
+    return is_done;
 }

@@ -94,6 +94,9 @@ cx_piece *cx_catalog_next_place(const cx_catalog *catalog, const cx_piece_id *id
 size_t cx_packed_copies(const cx_packed *object);
 /* The key of a copy; caller owns. */
 char *cx_packed_key(const cx_repo *repo, const cx_packed *object, size_t copy);
+/* Stores the copies whose is_stored is false, and sets that. They are durable after a flush. From any thread. */
+CX_MUST_CHECK bool cx_packed_put(const cx_repo *repo, const cx_packed *object, cx_bytes stored,
+                                 bool is_stored[2], cx_err *err);
 /* Whether nothing speaks against this copy; and how many such copies the object has. */
 bool cx_catalog_has_copy(const cx_catalog *catalog, uint32_t number, size_t copy);
 size_t cx_catalog_count_good(const cx_catalog *catalog, uint32_t number);

@@ -137,6 +137,7 @@ static bool read_repo_json(cx_repo *repo, json_t **json, cx_err *err)
                 format, CX_REPO_FORMAT);
         return cx_hint(err, "a newer release made it: use that release");
     }
+    repo->has_repo_json = true;
     *json = CX_TAKE(read);
     return true;
 }
@@ -250,6 +251,7 @@ bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)
 /* ---- backups */
 
 struct listing {
+    const cx_repo *repo;
     cx_stored_backups *backups;
     size_t prefix_size;
     int format;
@@ -312,11 +314,44 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
     if (listing->backups->count >= CX_REPO_BACKUPS_MAX)
         return cx_fail(err, CX_TOO_LARGE, "more than %d backups", CX_REPO_BACKUPS_MAX);
     backup = find_backup(listing->backups, text);
-    if (backup->format != 0 && backup->format != listing->format) /* a reader takes the newer one */
-        *backup = (cx_stored_backup){.id = backup->id};
     backup->format = listing->format;
     note_object(backup, slash + 1, object);
     return true;
+}
+
+static bool list_format(void *arg, cx_err *err)
+{
+    struct listing *listing = arg;
+    CX_AUTO(cx_free)
+    char *prefix = cx_repo_key(listing->repo, listing->format == 1 ? "backups/" : "v2/backups/");
+
+    listing->prefix_size = strlen(prefix);
+    return cx_dest_list(listing->repo->dest, prefix, add_object, listing, err);
+}
+
+/* Where both formats have an id, a reader takes the newer one. */
+static bool list_formats(const cx_repo *repo, cx_stored_backups *backups, cx_err *err)
+{
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups old = {0};
+    const cx_dest_errand errands[] = {
+        {list_format, &(struct listing){.repo = repo, .backups = &old, .format = 1}},
+        {list_format,
+         &(struct listing){.repo = repo, .backups = backups, .format = CX_MANIFEST_FORMAT}},
+    };
+
+    if (!cx_dest_run_errands(repo->dest, errands, CX_COUNT(errands), err))
+        return false;
+    for (size_t i = 0; i < old.count; i++) {
+        cx_stored_backup *backup = find_backup(backups, old.items[i].id);
+
+        if (backup->format != 0)
+            continue;
+        cx_free(&backup->id);
+        *backup = old.items[i];
+        old.items[i].id = NULL;
+    }
+    return backups->count <= CX_REPO_BACKUPS_MAX ||
+           cx_fail(err, CX_TOO_LARGE, "more than %d backups", CX_REPO_BACKUPS_MAX);
 }
 
 /* Backups that were made in the same second are sorted by their arrival. */
@@ -362,15 +397,8 @@ void cx_stored_backups_sort(cx_stored_backups *backups)
 
 bool cx_repo_every_backup(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
 {
-    if (!cx_repo_check_format(repo, err))
+    if (!cx_repo_check_format(repo, err) || !list_formats(repo, backups, err))
         return false;
-    for (int format = 1; format <= CX_MANIFEST_FORMAT; format++) {
-        CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, format == 1 ? "backups/" : "v2/backups/");
-
-        if (!cx_dest_list(repo->dest, prefix, add_object,
-                          &(struct listing){backups, strlen(prefix), format}, err))
-            return false;
-    }
     for (size_t i = 0; i < backups->count; i++) {
         cx_stored_backup *backup = &backups->items[i];
 
@@ -410,7 +438,7 @@ bool cx_repo_check_exists(cx_repo *repo, cx_err *err)
     CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
     cx_object object;
 
-    if (cx_dest_stat(repo->dest, key, &object, err))
+    if (repo->has_repo_json || cx_dest_stat(repo->dest, key, &object, err))
         return true;
     if (!cx_repo_all_backups(repo, &stored, err))
         return false;

@@ -27,8 +27,9 @@ typedef struct cx_repo {
     bool finds_name;
     /* Set by a writer: it is the right storage, even if it lacks all backups that the name's cache remembers. */
     bool is_expected;
-    char *missed_id; /* the last of those backups, if a writer was refused for their lack */
-    bool is_known;   /* its format was looked at */
+    char *missed_id;    /* the last of those backups, if a writer was refused for their lack */
+    bool is_known;      /* its format was looked at */
+    bool has_repo_json; /* that was read */
     cx_earlier_keys stated_keys;     /* of repo.json: they prove only that a manifest is intact */
     cx_earlier_keys earlier_keys;    /* one with a list signs nothing else, also as the given key */
     cx_earlier_keys taken_back_keys; /* see repo/taken_back.h */

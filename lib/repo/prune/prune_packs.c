@@ -277,10 +277,21 @@ static bool mark_and_delete(struct prune *prune, cx_err *err)
     }
 }
 
+static bool has_unused(const struct prune *prune)
+{
+    for (uint32_t i = 1; i < prune->catalog->object_end; i++)
+        if (prune->catalog->objects[i].tally == 0)
+            return true;
+    return false;
+}
+
 bool cx_prune_remove_packs(struct prune *prune, cx_err *err)
 {
     const bool dry_run = prune->spec->dry_run;
 
+    /* With nothing to mark or to delete, it does not matter what a latecomer needs. */
+    if (prune->marks.count == 0 && !has_unused(prune))
+        return true;
     if (!mark_and_delete(prune, err))
         return false;
     for (uint32_t i = 1; i < prune->catalog->object_end; i++) {

@@ -1,5 +1,6 @@
 #include "repo/store/dest.h"
 
+#include <assert.h>
 #include <pthread.h>
 #include <string.h>
 
@@ -336,6 +337,48 @@ bool cx_dest_remove_with(cx_dest *dest, const cx_list *keys, cx_dest_remover *re
 bool cx_dest_remove_all(cx_dest *dest, const cx_list *keys, cx_err *err)
 {
     return cx_dest_remove_with(dest, keys, cx_dest_remove, err);
+}
+
+struct errand_thread {
+    cx_dest_errand errand;
+    pthread_t thread;
+    bool is_started, is_done;
+    cx_err err;
+};
+
+static void *run_errand(void *arg)
+{
+    struct errand_thread *running = arg;
+
+    running->is_done = running->errand.run(running->errand.arg, &running->err);
+    return NULL;
+}
+
+bool cx_dest_run_errands(cx_dest *dest, const cx_dest_errand *errands, size_t count, cx_err *err)
+{
+    struct errand_thread threads[CX_DEST_ERRANDS_MAX] = {0};
+    const bool is_ready =
+        dest->kind->is_ready_for != NULL && dest->kind->is_ready_for(dest->self, count);
+    bool is_done = true;
+
+    assert(count <= CX_DEST_ERRANDS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        threads[i].errand = errands[i];
+        threads[i].is_started =
+            is_ready && i > 0 &&
+            pthread_create(&threads[i].thread, NULL, run_errand, &threads[i]) == 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (threads[i].is_started)
+            pthread_join(threads[i].thread, NULL);
+        else if (is_done)
+            run_errand(&threads[i]);
+        if (is_done && !threads[i].is_done) {
+            *err = threads[i].err;
+            is_done = false;
+        }
+    }
+    return is_done;
 }
 
 bool cx_dest_list(cx_dest *dest, const char *prefix, cx_object_each *each, void *arg, cx_err *err)

@@ -97,6 +97,16 @@ CX_MUST_CHECK bool cx_dest_remove_all(cx_dest *dest, const cx_list *keys, cx_err
 typedef bool cx_dest_remover(cx_dest *dest, const char *key, cx_err *err);
 CX_MUST_CHECK bool cx_dest_remove_with(cx_dest *dest, const cx_list *keys, cx_dest_remover *remover,
                                        cx_err *err);
+/* Work on a destination that is mostly round trips. It may run in a thread. */
+typedef struct cx_dest_errand {
+    bool (*run)(void *arg, cx_err *err);
+    void *arg;
+} cx_dest_errand;
+enum { CX_DEST_ERRANDS_MAX = 4 };
+/* Runs errands that share no data: at once if that takes no new connection, else in their order until one fails. The error is that
+ * of the first in this order. */
+CX_MUST_CHECK bool cx_dest_run_errands(cx_dest *dest, const cx_dest_errand *errands, size_t count,
+                                       cx_err *err);
 /* Each object below a prefix that ends with a slash ("" for all), in no order. */
 CX_MUST_CHECK bool cx_dest_list(cx_dest *dest, const char *prefix, cx_object_each *each, void *arg,
                                 cx_err *err);

@@ -19,6 +19,8 @@ typedef struct cx_dest_kind {
     bool (*now)(void *self, int64_t *wall_ms, cx_err *err);
     /* From then on it calls cx_pace_slow_down for the bytes that it moves. NULL: whole objects are counted for it. */
     void (*set_pace)(void *self, cx_pace *upload, cx_pace *download);
+    /* Tells whether so many requests at once would need no new connection. NULL: never. */
+    bool (*is_ready_for)(void *self, size_t count);
 } cx_dest_kind;
 
 extern const cx_dest_kind cx_dest_dir_kind, cx_dest_owned_dir_kind, cx_dest_s3_kind,

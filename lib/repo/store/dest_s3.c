@@ -41,6 +41,11 @@ static void set_pace(void *self, cx_pace *upload, cx_pace *download)
     cx_s3_set_pace(self, upload, download);
 }
 
+static bool is_ready_for(void *self, size_t count)
+{
+    return cx_s3_count_idle(self) >= count;
+}
+
 /* ---- buckets */
 
 static bool make_bucket(cx_s3 *s3, cx_err *err)
@@ -500,4 +505,5 @@ const cx_dest_kind cx_dest_s3_kind = {
     .sweep = sweep_leftovers,
     .now = read_clock,
     .set_pace = set_pace,
+    .is_ready_for = is_ready_for,
 };

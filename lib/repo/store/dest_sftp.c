@@ -212,11 +212,17 @@ static void close_server(void *self)
 {
     struct server *server = self;
 
+    cx_sftp_log_out(server->sftp);
+    for (size_t i = 0; i < MORE_MAX; i++)
+        cx_sftp_log_out(server->more[i]);
     cx_sftp_close_more(server);
     cx_sftp_close(&server->sftp);
+    cx_map_close(&server->folders);
+    cx_map_close(&server->clean);
     cx_sftp_place_free(&server->place);
     cx_list_free(&server->unflushed);
     pthread_mutex_destroy(&server->mutex);
+    pthread_mutex_destroy(&server->folders_mutex);
     pthread_mutex_destroy(&server->flush_mutex);
     cx_free(&server);
 }
@@ -229,12 +235,28 @@ static void set_pace(void *self, cx_pace *upload, cx_pace *download)
     server->download = download;
 }
 
+/* Threads share a connection. */
+static bool is_ready_for(void *self, size_t count)
+{
+    struct server *server = self;
+
+    (void)count;
+    pthread_mutex_lock(&server->mutex);
+
+    const bool is_connected = server->sftp != NULL;
+
+    pthread_mutex_unlock(&server->mutex);
+    return is_connected;
+}
+
 bool cx_dest_sftp_open(const char *url, void **self, cx_err *err)
 {
     struct server *server = cx_alloc(1, sizeof *server);
 
     pthread_mutex_init(&server->mutex, NULL);
+    pthread_mutex_init(&server->folders_mutex, NULL);
     pthread_mutex_init(&server->flush_mutex, NULL);
+    server->folders = cx_map_open();
     if (!cx_sftp_place_parse(url, &server->place, err)) {
         close_server(server);
         return false;
@@ -266,4 +288,5 @@ const cx_dest_kind cx_dest_sftp_kind = {
     .sweep = cx_sftp_sweep_leftovers,
     .now = cx_sftp_read_clock,
     .set_pace = set_pace,
+    .is_ready_for = is_ready_for,
 };

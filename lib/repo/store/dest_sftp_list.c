@@ -6,11 +6,16 @@
 
 enum {
     FOLDER_DEPTH_MAX = 16,
-    ENTRIES_MAX = 10 * 1000 * 1000, /* of the folders that are open at once */
+    FIRST_READS = 4,         /* of a folder: 256 entries and the end take so many answers */
+    SMALL_FOLDERS_MAX = 320, /* that are listed at once, if they are known to be small: */
+    FEW_ENTRIES = 20000,     /* all that this process has met are no more */
+    READS_MAX = 3 * SMALL_FOLDERS_MAX, /* in a batch */
+    ENTRIES_MAX = 10 * 1000 * 1000,    /* of the folders that are open at once */
 };
 
 struct listing {
     cx_list folders;   /* prefixes: those that are read, then those that are still to be read */
+    cx_map *known;     /* those of them that were known before */
     size_t done;       /* of folders */
     size_t group_size; /* of the folders behind those, which the step reads together */
     size_t group_max;
@@ -21,6 +26,7 @@ struct listing {
 static void listing_free(struct listing *listing)
 {
     cx_list_free(&listing->folders);
+    cx_map_close(&listing->known);
     cx_list_free(&listing->keys);
     cx_buffer_free(&listing->files);
 }
@@ -43,22 +49,24 @@ static bool read_folders(cx_sftp *sftp, const cx_sftp_batch *opened, struct list
                          cx_err *err)
 {
     char *const *prefixes = listing->folders.items + listing->done;
-    bool has_ended[FOLDERS_MAX] = {0};
+    const size_t size = listing->group_size;
+    const size_t most = size > FOLDERS_MAX ? READS_MAX : BLOCKS_MAX;
+    bool has_ended[SMALL_FOLDERS_MAX] = {0};
 
-    for (size_t i = 0; i < opened->count; i++) {
+    for (size_t i = 0; i < size; i++) {
         has_ended[i] = opened->answers[i].status == CX_SFTP_NO_SUCH_FILE;
         if (!has_ended[i] &&
             !cx_sftp_expect(&opened->answers[i], CX_SFTP_HANDLE, "list", prefixes[i], err))
             return false;
     }
-    for (size_t times = 2, count = 0; count < ENTRIES_MAX;
-         times += times < BLOCKS_MAX ? times : 0) {
-        size_t asked[BLOCKS_MAX];
+    for (size_t times = FIRST_READS, count = 0; count < ENTRIES_MAX;
+         times += times < READS_MAX ? times : 0) {
+        size_t asked[READS_MAX];
         BATCH(batch);
 
-        for (size_t i = 0; i < times * opened->count && batch.count < BLOCKS_MAX; i++)
-            if (!has_ended[asked[batch.count] = i % opened->count])
-                cx_sftp_ask(&batch, CX_SFTP_READDIR, "b", opened->answers[i % opened->count].bytes);
+        for (size_t i = 0; i < times * size && batch.count < most; i++)
+            if (!has_ended[asked[batch.count] = i % size])
+                cx_sftp_ask(&batch, CX_SFTP_READDIR, "b", opened->answers[i % size].bytes);
         if (batch.count == 0)
             return true;
         if (!cx_sftp_exchange(sftp, &batch, err))
@@ -147,9 +155,12 @@ static bool list_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *e
 
         cx_sftp_ask(&batch, CX_SFTP_OPENDIR, "s", path);
     }
+
+    const cx_sftp_answer *about_root = cx_sftp_ask(&batch, CX_SFTP_STAT, "s", root);
+
     is_read = cx_sftp_exchange(sftp, &batch, err) && read_folders(sftp, &batch, listing, err) &&
               (batch.answers[0].type == CX_SFTP_HANDLE ||
-               cx_sftp_stat_step(server, sftp, &(struct file_job){.path = root}, err));
+               cx_sftp_expect(about_root, CX_SFTP_ATTRS, "stat", root, err));
     for (size_t i = 0; i < batch.count; i++)
         cx_sftp_release(sftp, &batch.answers[i]);
     /* A server may allow only a few open handles. */
@@ -162,18 +173,50 @@ static bool list_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *e
 
 typedef enum wanted { OBJECTS, FOLDERS, LEFTOVERS } wanted;
 
+/* A folder that is known need not wait for the listing of its parent. */
+static void add_known_folders(struct server *server, const char *prefix, struct listing *listing)
+{
+    cx_sftp_add_known_folders(server, prefix, &listing->folders);
+    for (size_t i = 0; i < listing->folders.count; i++)
+        cx_map_put(listing->known, listing->folders.items[i], listing);
+    if (server->met_entries < FEW_ENTRIES)
+        listing->group_max = SMALL_FOLDERS_MAX;
+}
+
+static void add_found_folder(struct server *server, const char *key, wanted what,
+                             struct listing *listing)
+{
+    CX_AUTO(cx_free) char *prefix = cx_format("%s/", key);
+    size_t depth = 0;
+
+    for (const char *at = prefix; *at != '\0'; at++)
+        depth += *at == '/';
+    if (depth >= FOLDER_DEPTH_MAX || cx_map_get(listing->known, prefix) != NULL ||
+        (what == LEFTOVERS && cx_sftp_is_clean(server, prefix)))
+        return;
+    cx_sftp_remember_folders(server, prefix);
+    cx_list_take(&listing->folders, CX_TAKE(prefix));
+}
+
 static bool walk_folders(struct server *server, const char *prefix, wanted what,
                          cx_object_each *each, void *arg, cx_err *err)
 {
-    CX_AUTO(listing_free) struct listing listing = {.group_max = FOLDERS_MAX};
+    CX_AUTO(listing_free)
+    struct listing listing = {.known = cx_map_open(), .group_max = FOLDERS_MAX};
+    bool has_leftovers = false;
 
     cx_list_add(&listing.folders, prefix);
+    if (what == OBJECTS)
+        add_known_folders(server, prefix, &listing);
     for (; listing.done < listing.folders.count; listing.done += listing.group_size) {
         size_t left = listing.folders.count - listing.done;
 
         listing.group_size = left < listing.group_max ? left : listing.group_max;
         if (!cx_sftp_run_step(server, list_step, &listing, err))
             return false;
+        server->met_entries += listing.keys.count;
+        if (listing.group_max > FOLDERS_MAX) /* nothing is known of the further folders */
+            listing.group_max = FOLDERS_MAX;
         for (size_t i = 0; i < listing.keys.count; i++) {
             const cx_sftp_file *file = get_entry(&listing, i);
             const char *key = listing.keys.items[i], *slash = strrchr(key, '/');
@@ -181,20 +224,19 @@ static bool walk_folders(struct server *server, const char *prefix, wanted what,
             const bool is_wanted = (what == FOLDERS ? S_ISDIR(file->mode) : S_ISREG(file->mode)) &&
                                    (what == LEFTOVERS) == (name[0] == '.');
             cx_object object = {.key = name};
-            size_t depth = 1;
 
             if (is_wanted &&
                 ((what != FOLDERS && !cx_sftp_describe_object(key, file, &object, err)) ||
                  !each(&object, arg, err)))
                 return false;
-            if (!S_ISDIR(file->mode) || what == FOLDERS || name[0] == '.')
-                continue;
-            for (const char *at = key; *at != '\0'; at++)
-                depth += *at == '/';
-            if (depth < FOLDER_DEPTH_MAX)
-                cx_list_take(&listing.folders, cx_format("%s/", key));
+            if (name[0] == '.')
+                has_leftovers = true;
+            else if (S_ISDIR(file->mode) && what != FOLDERS)
+                add_found_folder(server, key, what, &listing);
         }
     }
+    if (what == OBJECTS && !has_leftovers)
+        cx_sftp_note_clean(server, prefix);
     return true;
 }
 

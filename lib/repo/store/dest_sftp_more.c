@@ -1,15 +1,14 @@
 /* Further connections to a distant SFTP server: part of dest.h.
  *
  * OpenSSH lets 2 MiB be under way on a connection, which at 40 ms is 50 MB a second, however fast the line is. Storage boxes
- * allow only a few connections. So one more is opened only while those that exist are seen to be full, and never after a
- * failure. */
+ * allow only a few connections. So more are opened only when the first is seen to be full, and never after a failure. */
 #include "base/time.h"
 #include "repo/store/dest_sftp_private.h"
 
 enum {
     FULL_BYTES = 1024 * 1024, /* on one connection in one round trip: half of its window */
     DISTANT_MS = 10,
-    LOOK_ROUND_TRIPS = 8,
+    LOOK_ROUND_TRIPS = 2,
 };
 
 void cx_sftp_choose_connection(struct server *server, cx_sftp **sftp)
@@ -32,20 +31,17 @@ void cx_sftp_close_more(struct server *server)
 }
 
 /* Has the mutex. */
-static bool are_full(struct server *server, size_t bytes)
+static bool is_first_full(struct server *server, size_t bytes)
 {
     const int64_t now_ms = cx_now_ms(), elapsed_ms = now_ms - server->looked_ms;
     const int64_t trip_ms = server->sftp != NULL ? cx_sftp_round_trip_ms(server->sftp) : 0;
 
     server->moved_bytes += (int64_t)bytes;
-    if (trip_ms < DISTANT_MS || elapsed_ms < LOOK_ROUND_TRIPS * trip_ms)
-        return false;
-
-    const int64_t bytes_a_trip = server->moved_bytes * trip_ms / elapsed_ms;
-
-    server->looked_ms = now_ms;
-    server->moved_bytes = 0;
-    return bytes_a_trip >= FULL_BYTES * (int64_t)(1 + server->more_count);
+    if (elapsed_ms > LOOK_ROUND_TRIPS * trip_ms) {
+        server->looked_ms = now_ms;
+        server->moved_bytes = 0;
+    }
+    return trip_ms >= DISTANT_MS && server->moved_bytes >= FULL_BYTES * LOOK_ROUND_TRIPS;
 }
 
 void cx_sftp_note_moved(struct server *server, size_t bytes)
@@ -55,7 +51,7 @@ void cx_sftp_note_moved(struct server *server, size_t bytes)
     cx_err ignored;
 
     pthread_mutex_lock(&server->mutex);
-    if (server->more_count < MORE_MAX && are_full(server, bytes))
+    if (server->more_count < MORE_MAX && (server->more_count > 0 || is_first_full(server, bytes)))
         at = server->more_count++;
     pthread_mutex_unlock(&server->mutex);
     if (at == MORE_MAX)

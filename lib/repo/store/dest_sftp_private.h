@@ -3,13 +3,14 @@
 
 #include <pthread.h>
 
+#include "base/map.h"
 #include "repo/store/dest_private.h"
 #include "repo/store/sftp.h"
 
 enum {
     BLOCK_SIZE = 32 * 1024, /* of a read or write: what every server must take */
     BLOCKS_MAX = 128,       /* in a batch */
-    FOLDERS_MAX = 64,       /* that are open at once */
+    FOLDERS_MAX = 64,       /* that are listed at once */
     MORE_MAX = 2,           /* connections beside the first */
     SILENCE_MS = 60000,
 };
@@ -34,6 +35,11 @@ struct server {
     int64_t looked_ms, moved_bytes; /* since then */
 
     atomic_bool takes_no_mode; /* it has refused a new file or folder with one */
+
+    atomic_size_t met_entries; /* that it has stored or listed */
+    pthread_mutex_t folders_mutex;
+    cx_map *folders; /* that it has stored into, or has seen in a listing */
+    cx_map *clean;   /* trees that were listed since the clock was read, and had no leftovers */
 
     pthread_mutex_t flush_mutex;
     cx_list unflushed; /* folders with new names */
@@ -72,6 +78,22 @@ void cx_sftp_choose_connection(struct server *server, cx_sftp **sftp);
 void cx_sftp_close_more(struct server *server);
 /* After an object was read or written. It may log in once more. */
 void cx_sftp_note_moved(struct server *server, size_t bytes);
+
+/* ---- dest_sftp_folders.c */
+
+/* Notes that the folders on the way to this key exist. */
+void cx_sftp_remember_folders(struct server *server, const char *key);
+/* Notes that the folder of this key is gone. */
+void cx_sftp_forget_folder(struct server *server, const char *key);
+/* Adds the paths of the folders on the way to this key that are not known to exist, from the top. */
+void cx_sftp_add_unknown_paths(struct server *server, const char *key, cx_list *paths);
+/* Adds the known folders below this one, at any depth. */
+void cx_sftp_add_known_folders(struct server *server, const char *prefix, cx_list *folders);
+/* A sweep removes only what is older than a reading of the clock. So it need not walk a tree in which a listing has seen no
+ * leftovers since that reading. */
+void cx_sftp_watch_leftovers(struct server *server);
+void cx_sftp_note_clean(struct server *server, const char *prefix);
+bool cx_sftp_is_clean(struct server *server, const char *prefix);
 
 /* ---- dest_sftp_write.c: as in cx_dest_kind */
 

@@ -5,7 +5,11 @@
 #include "base/time.h"
 #include "repo/store/dest_sftp_private.h"
 
-enum { PUT_TRIES = 5 };
+enum {
+    PUT_TRIES = 5,
+    SYNCS_MAX = 320,      /* of folders, in a batch */
+    HEADERS_BYTES = 8192, /* what a batch of writes usually has beside the data */
+};
 
 #define FSYNC        "fsync@openssh.com"
 #define POSIX_RENAME "posix-rename@openssh.com"
@@ -13,6 +17,11 @@ enum { PUT_TRIES = 5 };
 static char *folder_of(const char *path)
 {
     return cx_strndup(path, (size_t)(strrchr(path, '/') - path) + 1);
+}
+
+static const char *find_key(const struct server *server, const char *path)
+{
+    return path + strlen(server->place.path) + 1;
 }
 
 static void flush_later(struct server *server, const char *path)
@@ -28,21 +37,26 @@ static void flush_later(struct server *server, const char *path)
 /* OpenSSH opens a folder like a file, and so can fsync it. Where a server can't, nothing more can be done. */
 static bool flush_step(struct server *server, cx_sftp *sftp, void *job, cx_err *err)
 {
-    const cx_list *folders = job;
+    CX_AUTO(cx_list_free) cx_list folders = {0};
 
-    (void)server;
-    for (size_t at = 0; at < folders->count && cx_sftp_offers(sftp, FSYNC);) {
+    (void)job;
+    for (size_t i = 0; i < server->unflushed.count; i++)
+        cx_list_add(&folders, server->unflushed.items[i]);
+    for (size_t at = 0; at < folders.count && cx_sftp_offers(sftp, FSYNC);) {
+        const size_t first = at;
         BATCH(opening);
         BATCH(syncing);
 
-        while (at < folders->count && opening.count < FOLDERS_MAX)
-            cx_sftp_ask(&opening, CX_SFTP_OPEN, "suu", folders->items[at++], READS, 0);
+        while (at < folders.count && opening.count < SYNCS_MAX)
+            cx_sftp_ask(&opening, CX_SFTP_OPEN, "suu", folders.items[at++], READS, 0);
         if (!cx_sftp_exchange(sftp, &opening, err))
             return false;
         for (size_t i = 0; i < opening.count; i++)
             if (opening.answers[i].type == CX_SFTP_HANDLE) {
                 cx_sftp_ask(&syncing, CX_SFTP_EXTENDED, "sb", FSYNC, opening.answers[i].bytes);
                 cx_sftp_ask(&syncing, CX_SFTP_CLOSE, "b", opening.answers[i].bytes);
+            } else if (syncing.count > 0 && opening.answers[i].status != CX_SFTP_NO_SUCH_FILE) {
+                cx_list_add(&folders, folders.items[first + i]); /* handles may have run out */
             }
         if (!cx_sftp_exchange(sftp, &syncing, err))
             return false;
@@ -56,8 +70,7 @@ bool cx_sftp_flush_objects(void *self, cx_err *err)
     bool is_done;
 
     pthread_mutex_lock(&server->flush_mutex);
-    is_done = server->unflushed.count == 0 ||
-              cx_sftp_run_step(server, flush_step, &server->unflushed, err);
+    is_done = server->unflushed.count == 0 || cx_sftp_run_step(server, flush_step, NULL, err);
     if (is_done)
         cx_list_free(&server->unflushed);
     pthread_mutex_unlock(&server->flush_mutex);
@@ -131,26 +144,51 @@ bool cx_sftp_make_root(void *self, cx_err *err)
     return cx_sftp_run_step(self, folders_step, root, err);
 }
 
+/* Makes the file, and in the same round trip those of its folders that may be missing. *opened is in the batch. */
+static bool create_file(struct server *server, cx_sftp *sftp, const char *path, uint32_t flags,
+                        cx_sftp_batch *batch, const cx_sftp_answer **opened, cx_err *err)
+{
+    const uint32_t attributes = server->takes_no_mode ? 0 : WITH_MODE;
+    CX_AUTO(cx_list_free) cx_list folders = {0};
+
+    cx_sftp_add_unknown_paths(server, find_key(server, path), &folders);
+    for (size_t i = 0; i < folders.count; i++)
+        cx_sftp_ask(batch, CX_SFTP_MKDIR, attributes ? "suu" : "su", folders.items[i], attributes,
+                    0700);
+    *opened = cx_sftp_ask(batch, CX_SFTP_OPEN, attributes ? "suuu" : "suu", path,
+                          WRITES | CREATES | flags, attributes, 0600);
+    if (!cx_sftp_exchange(sftp, batch, err))
+        return false;
+    for (size_t i = 0; i < folders.count; i++)
+        if (batch->answers[i].status == CX_SFTP_OK)
+            flush_later(server, folders.items[i]);
+    if (refuses_mode(server, attributes, *opened)) {
+        cx_sftp_batch_free(batch);
+        return create_file(server, sftp, path, flags, batch, opened, err);
+    }
+    if (!cx_sftp_expect(*opened, CX_SFTP_HANDLE, "create", path, err))
+        return false;
+    cx_sftp_remember_folders(server, find_key(server, path));
+    return true;
+}
+
 /* Writes the file, closes it, and says what the server has then. */
 static bool write_file(struct server *server, cx_sftp *sftp, const char *path, uint32_t flags,
                        cx_bytes bytes, cx_sftp_file *file, cx_err *err)
 {
-    const uint32_t attributes = server->takes_no_mode ? 0 : WITH_MODE;
     cx_pace *pace = server->upload;
+    const cx_sftp_answer *opened;
     BATCH(opening);
-    const cx_sftp_answer *opened = cx_sftp_ask(&opening, CX_SFTP_OPEN, attributes ? "suuu" : "suu",
-                                               path, WRITES | CREATES | flags, attributes, 0600);
 
-    if (!cx_sftp_exchange(sftp, &opening, err))
-        return false;
-    if (refuses_mode(server, attributes, opened))
-        return write_file(server, sftp, path, flags, bytes, file, err);
-    if (!cx_sftp_expect(opened, CX_SFTP_HANDLE, "create", path, err))
+    if (!create_file(server, sftp, path, flags, &opening, &opened, err))
         return false;
     for (uint64_t at = 0;;) {
         const cx_sftp_answer *about = NULL, *synced = NULL;
+        const size_t most = cx_sftp_count_blocks(pace) * BLOCK_SIZE;
         BATCH(batch);
 
+        cx_buffer_reserve_raw(&batch.requests,
+                              (bytes.size - at < most ? bytes.size - at : most) + HEADERS_BYTES);
         for (size_t size; at < bytes.size && batch.count < cx_sftp_count_blocks(pace); at += size) {
             size = bytes.size - at < BLOCK_SIZE ? bytes.size - at : BLOCK_SIZE;
             cx_sftp_ask(&batch, CX_SFTP_WRITE, "bqb", opened->bytes, at,
@@ -291,6 +329,7 @@ bool cx_sftp_put_object(void *self, const char *key, cx_bytes bytes, cx_put how,
     cx_free(&job.temporary);
     if (!is_stored)
         return false;
+    ((struct server *)self)->met_entries++;
     flush_later(self, path);
     cx_sftp_note_moved(self, bytes.size);
     return how == CX_PUT_LATER || how == CX_PUT_WHOLE || cx_sftp_flush_objects(self, err);
@@ -302,13 +341,16 @@ static bool remove_step(struct server *server, cx_sftp *sftp, void *key, cx_err 
     CX_AUTO(cx_free) char *folder = folder_of(path);
     BATCH(batch);
     const cx_sftp_answer *removed = cx_sftp_ask(&batch, CX_SFTP_REMOVE, "s", path);
-
     /* A backup's folder goes with its last file. */
-    if (strchr(key, '/') != NULL)
-        cx_sftp_ask(&batch, CX_SFTP_RMDIR, "s", folder);
-    return cx_sftp_exchange(sftp, &batch, err) &&
-           (removed->status == CX_SFTP_NO_SUCH_FILE ||
-            cx_sftp_expect(removed, CX_SFTP_STATUS, "remove", path, err));
+    const cx_sftp_answer *emptied =
+        strchr(key, '/') != NULL ? cx_sftp_ask(&batch, CX_SFTP_RMDIR, "s", folder) : NULL;
+
+    if (!cx_sftp_exchange(sftp, &batch, err))
+        return false;
+    if (emptied != NULL && emptied->status == CX_SFTP_OK)
+        cx_sftp_forget_folder(server, key);
+    return removed->status == CX_SFTP_NO_SUCH_FILE ||
+           cx_sftp_expect(removed, CX_SFTP_STATUS, "remove", path, err);
 }
 
 bool cx_sftp_remove_object(void *self, const char *key, cx_err *err)
@@ -330,6 +372,7 @@ static bool clock_step(struct server *server, cx_sftp *sftp, void *wall_ms, cx_e
     if (!cx_sftp_describe_object(path, &file, &(cx_object){0}, err))
         return false;
     *(int64_t *)wall_ms = file.modified_ms;
+    cx_sftp_watch_leftovers(server);
     return true;
 }
 

@@ -8,7 +8,7 @@
 #include "base/err.h"
 
 enum {
-    CX_LANES_MAX = 16,
+    CX_LANES_MAX = 24,
     CX_LANES_LARGE = 256 * 1024, /* bytes: smaller objects say nothing about the line */
 };
 

@@ -13,11 +13,12 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "http/client.h"
+#include "repo/store/lanes.h"
 #include "repo/store/rehearsal.h"
 #include "seal/sha256.h"
 
 enum {
-    IDLE_MAX = 16, /* clients with their connections */
+    IDLE_MAX = CX_LANES_MAX, /* clients with their connections */
     CONNECT_TIMEOUT_MS = 10000,
     STALL_SECONDS = 30,
     REQUEST_TIMEOUT_MS = 900000, /* 16 MiB over a line of 20 KiB/s */
@@ -92,6 +93,16 @@ void cx_s3_answer_free(cx_s3_answer *answer)
 }
 
 /* ---- clients: one for a request at a time, each with its connection */
+
+size_t cx_s3_count_idle(cx_s3 *s3)
+{
+    pthread_mutex_lock(&s3->mutex);
+
+    const size_t count = s3->idle_count;
+
+    pthread_mutex_unlock(&s3->mutex);
+    return count;
+}
 
 static cx_http *take_client(cx_s3 *s3)
 {

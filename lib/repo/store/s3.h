@@ -46,6 +46,8 @@ void cx_s3_set_timeout(cx_s3 *s3, int64_t request_ms); /* see dest.h; before any
 void cx_s3_set_pace(cx_s3 *s3, cx_pace *upload,
                     cx_pace *download); /* borrowed; before any request */
 const cx_s3_place *cx_s3_get_place(const cx_s3 *s3);
+/* Counts the connections that are kept for the next requests. */
+size_t cx_s3_count_idle(cx_s3 *s3);
 
 typedef struct cx_s3_request {
     const char *method;

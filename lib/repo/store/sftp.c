@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -26,6 +27,7 @@
 enum {
     PROTOCOL_VERSION = 3,
     PACKET_MAX = 256 * 1024,
+    SMALL_BATCH_MAX = 32 * 1024, /* bytes of requests that go before the data of others */
     ERRORS_MAX = 8192,
     LOOK_MS = 200,
     LAST_WORDS_MS = 2000, /* what an interrupted program has for a request, such as to unlock */
@@ -45,6 +47,7 @@ struct cx_sftp {
     int64_t silence_ms;
     pid_t pid;
     int fd, errors_fd;
+    int wake_fd; /* tells the thread that waits for the socket that there is more to send */
     cx_sftp_batch greeting;
     _Atomic int64_t round_trip_ms;
 
@@ -140,6 +143,8 @@ static bool start_ssh(cx_sftp *sftp, cx_err *err)
         return cx_fail_errno(err, "start ssh");
     sftp->fd = pair[0];
     theirs = pair[1];
+    if ((sftp->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0)
+        return cx_fail_errno(err, "start ssh");
     return cx_storage_enter_network(&own_network, err) &&
            cx_proc_start((const char *const *)argv.items,
                          (int[]){theirs, theirs, sftp->errors_fd, hosts_fd, key_fd}, 5, &sftp->pid,
@@ -209,6 +214,31 @@ static bool explain_end(const cx_sftp *sftp, cx_err *err)
 
 /* ---- moving bytes; all of these have the mutex */
 
+static void add_requests(cx_sftp *sftp, cx_sftp_batch *batch)
+{
+    if (sftp->out.size == 0) {
+        cx_buffer_free(&sftp->out);
+        sftp->out = batch->requests;
+        batch->requests = (cx_buffer){0};
+    } else {
+        cx_buffer_reserve_raw(&sftp->out, batch->requests.size);
+        cx_buffer_add(&sftp->out, batch->requests.data, batch->requests.size);
+        cx_buffer_free(&batch->requests);
+    }
+}
+
+/* Large batches wait their turn in their waiters, of which the oldest is the last. */
+static void add_next_batch(cx_sftp *sftp)
+{
+    cx_sftp_batch *oldest = NULL;
+
+    for (const struct waiter *waiter = sftp->waiters; waiter != NULL; waiter = waiter->next)
+        if (waiter->batch->requests.size > 0)
+            oldest = waiter->batch;
+    if (oldest != NULL)
+        add_requests(sftp, oldest);
+}
+
 static void send_some(cx_sftp *sftp)
 {
     ssize_t size = sftp->sent == sftp->out.size
@@ -217,20 +247,25 @@ static void send_some(cx_sftp *sftp)
                               MSG_DONTWAIT | MSG_NOSIGNAL);
 
     sftp->sent += size > 0 ? (size_t)size : 0; /* an end is noticed by the reader */
-    if (sftp->sent > sftp->out.size / 4 * 3) {
-        cx_buffer_consume(&sftp->out, sftp->sent);
-        sftp->sent = 0;
+    if (sftp->sent == sftp->out.size) {
+        sftp->sent = sftp->out.size = 0;
+        add_next_batch(sftp);
     }
 }
 
+/* A request to open or rename a file does not wait for all the data of other files: else they would all be at the same step, and
+ * the line would rest between their turns. */
 static void send_batch(cx_sftp *sftp, cx_sftp_batch *batch)
 {
     uint8_t *data = batch->requests.data;
 
     for (size_t at = 0; at < batch->requests.size; at += 4 + cx_sftp_u32(data + at))
         cx_sftp_set_u32(data + at + 5, sftp->next_id++);
-    cx_buffer_add(&sftp->out, data, batch->requests.size);
+    if (batch->requests.size <= SMALL_BATCH_MAX)
+        add_requests(sftp, batch);
     send_some(sftp);
+    if (sftp->is_moving && sftp->out.size > 0)
+        (void)eventfd_write(sftp->wake_fd, 1);
 }
 
 /* An answer for which nobody waits is dropped. */
@@ -277,11 +312,14 @@ static bool receive_some(cx_sftp *sftp, cx_err *err)
 
 static bool move_bytes(cx_sftp *sftp, cx_err *err)
 {
-    struct pollfd watched = {sftp->fd, POLLIN | (sftp->sent < sftp->out.size ? POLLOUT : 0), 0};
+    struct pollfd watched[] = {{sftp->fd, POLLIN | (sftp->out.size > 0 ? POLLOUT : 0), 0},
+                               {sftp->wake_fd, POLLIN, 0}};
 
     sftp->is_moving = true;
     pthread_mutex_unlock(&sftp->mutex);
-    poll(&watched, 1, LOOK_MS);
+    poll(watched, CX_COUNT(watched), LOOK_MS);
+    if (watched[1].revents != 0)
+        (void)eventfd_read(sftp->wake_fd, &(eventfd_t){0});
     pthread_mutex_lock(&sftp->mutex);
     sftp->is_moving = false;
     send_some(sftp);
@@ -353,7 +391,7 @@ bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_ms, cx_sftp **c
     sftp->place = place;
     sftp->round_trip_ms = INT32_MAX;
     sftp->silence_ms = silence_ms;
-    sftp->fd = sftp->errors_fd = -1;
+    sftp->fd = sftp->errors_fd = sftp->wake_fd = -1;
     /* The first request and its answer have the version where all others have their id. */
     sftp->next_id = PROTOCOL_VERSION;
     pthread_mutex_init(&sftp->mutex, NULL);
@@ -371,6 +409,12 @@ cx_sftp *cx_sftp_share(cx_sftp *sftp)
     return sftp;
 }
 
+void cx_sftp_log_out(cx_sftp *sftp)
+{
+    if (sftp != NULL)
+        shutdown(sftp->fd, SHUT_WR);
+}
+
 void cx_sftp_close(cx_sftp **owner)
 {
     cx_sftp *sftp = CX_TAKE(*owner);
@@ -379,7 +423,7 @@ void cx_sftp_close(cx_sftp **owner)
         return;
     if (sftp->pid > 0) {
         /* A moment to log out, so that the server does not log a broken connection. */
-        shutdown(sftp->fd, SHUT_WR);
+        cx_sftp_log_out(sftp);
         poll(&(struct pollfd){sftp->fd, 0, 0}, 1, sftp->failure.code == CX_OK ? LOOK_MS : 0);
         kill(-sftp->pid, SIGKILL);
         while (waitpid(sftp->pid, NULL, 0) < 0 && errno == EINTR)
@@ -387,6 +431,7 @@ void cx_sftp_close(cx_sftp **owner)
     }
     cx_fd_close(&sftp->fd);
     cx_fd_close(&sftp->errors_fd);
+    cx_fd_close(&sftp->wake_fd);
     cx_sftp_batch_free(&sftp->greeting);
     cx_buffer_free(&sftp->out);
     cx_buffer_free(&sftp->in);

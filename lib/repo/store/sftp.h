@@ -70,7 +70,7 @@ enum {
     CX_SFTP_DENIED,
     CX_SFTP_UNSUPPORTED = 8
 }; /* statuses */
-enum { CX_SFTP_BATCH_MAX = 160 };
+enum { CX_SFTP_BATCH_MAX = 1024 };
 
 typedef struct cx_sftp_file {
     cx_bytes name;             /* of an entry of a directory; never with a slash or a NUL */
@@ -119,11 +119,13 @@ CX_MUST_CHECK bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_m
 /* One more owner. The last one that closes ends the connection. */
 cx_sftp *cx_sftp_share(cx_sftp *sftp);
 void cx_sftp_close(cx_sftp **owner);
+/* Begins the end of the connection, which cx_sftp_close waits for. NULL is fine. */
+void cx_sftp_log_out(cx_sftp *sftp);
 int cx_sftp_count_owners(const cx_sftp *sftp);
 /* The shortest exchange so far. */
 int64_t cx_sftp_round_trip_ms(const cx_sftp *sftp);
 bool cx_sftp_offers(const cx_sftp *sftp, const char *extension);
-/* Sends the batch and waits for all its answers. From any thread. After a failure the connection is of no more use. */
+/* Sends the batch, which loses its requests by that, and waits for all its answers. From any thread. After a failure the connection is of no more use. */
 CX_MUST_CHECK bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err);
 /* Closes a handle without waiting for the answer. Does nothing for an answer that is no handle. */
 void cx_sftp_release(cx_sftp *sftp, const cx_sftp_answer *opened);

@@ -6,12 +6,14 @@
 #include "base/progress.h"
 #include "base/time.h"
 #include "repo/flow.h"
+#include "repo/store/s3.h"
 #include "seal/sha256.h"
 
 enum {
     /* A damaged pack costs all its files, and a restore of one file reads its whole pack. */
     PACK_BYTES = 1024 * 1024,
     OPEN_MAX = 8,
+    BUCKET_THREADS = 20,
     AHEAD_MAX = 65536, /* packs; the ids of their pieces stay in memory */
     LOOK_MS = 200,
 };
@@ -175,13 +177,7 @@ static bool put_copies(const cx_repo *repo, const struct job *job, cx_err *err)
     cx_packed object = {.has_spare = job->indexed.has_spare};
 
     memcpy(object.name, job->indexed.name, sizeof object.name);
-    for (size_t i = 0; i < cx_packed_copies(&object); i++) {
-        CX_AUTO(cx_free) char *key = cx_packed_key(repo, &object, i);
-
-        if (!cx_dest_put(repo->dest, key, cx_buffer_bytes(&job->stored), CX_PUT_LATER, err))
-            return false;
-    }
-    return true;
+    return cx_packed_put(repo, &object, cx_buffer_bytes(&job->stored), (bool[2]){0}, err);
 }
 
 static bool store_pack(void *arg, void *worker, cx_err *err)
@@ -228,6 +224,12 @@ static void collect_done(cx_packer *packer)
     }
 }
 
+/* Each thread holds a pack. A bucket takes one in a single round trip, so a few threads fewer keep it busy. */
+static size_t count_threads(const cx_dest *dest)
+{
+    return cx_dest_bucket(dest) != NULL ? BUCKET_THREADS : cx_dest_count_threads(dest);
+}
+
 bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
                     const cx_naming *naming, cx_spool *spool, cx_packer **packer, cx_err *err)
 {
@@ -235,8 +237,10 @@ bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
     size_t threads = 1;
 
     for (size_t i = 0; i < targets->count; i++)
-        if (cx_dest_count_threads(targets->items[i].repo->dest) > threads)
-            threads = cx_dest_count_threads(targets->items[i].repo->dest);
+        if (count_threads(targets->items[i].repo->dest) > threads)
+            threads = count_threads(targets->items[i].repo->dest);
+    if (threads >= BUCKET_THREADS)
+        cx_spool_halve_memory(spool);
     opened->targets = targets;
     opened->recipients = recipients;
     opened->naming = naming;

@@ -23,6 +23,7 @@ struct cx_spool {
     bool may_use_disk;
     int shared_fd;             /* -1: it can't be opened */
     size_t in_memory, on_disk; /* packs */
+    size_t in_memory_max;
     int fd;                    /* -1: none is on the disk */
     int64_t end;               /* of the file */
     int64_t waiting_bytes;     /* that the file takes */
@@ -125,6 +126,7 @@ cx_spool *cx_spool_open(const char *directory, const char *shared_directory, dou
     cx_spool *spool = cx_alloc(1, sizeof *spool);
 
     *spool = (cx_spool){.directory = directory, .warning_percent = warning_percent, .fd = -1};
+    spool->in_memory_max = CX_SPOOL_IN_MEMORY_MAX;
     spool->shared_fd = open(shared_directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     pthread_mutex_init(&spool->mutex, NULL);
     pthread_cond_init(&spool->has_room, NULL);
@@ -143,6 +145,11 @@ void cx_spool_close(cx_spool **owner)
     cx_free(&spool);
 }
 
+void cx_spool_halve_memory(cx_spool *spool)
+{
+    spool->in_memory_max = CX_SPOOL_IN_MEMORY_MAX / 2;
+}
+
 void cx_spool_allow_disk(cx_spool *spool, bool is_allowed)
 {
     pthread_mutex_lock(&spool->mutex);
@@ -156,7 +163,7 @@ bool cx_spool_add(cx_spool *spool, cx_buffer *pack, cx_spooled *place)
 
     *place = (cx_spooled){0};
     pthread_mutex_lock(&spool->mutex);
-    while (spool->in_memory == CX_SPOOL_IN_MEMORY_MAX &&
+    while (spool->in_memory == spool->in_memory_max &&
            !(spool->may_use_disk && write_pack(spool, pack, place))) {
         has_waited = true;
         pthread_cond_wait(&spool->has_room, &spool->mutex);

@@ -24,6 +24,8 @@ cx_spool *cx_spool_open(const char *directory, const char *shared_directory,
                         double warning_percent);
 /* All packs must have left. */
 void cx_spool_close(cx_spool **owner);
+/* For a caller whose many threads hold packs of their own: half as many wait in memory. Before the first pack. */
+void cx_spool_halve_memory(cx_spool *spool);
 void cx_spool_allow_disk(cx_spool *spool, bool is_allowed);
 /* Waits until there is room for the pack, which is not empty. If it goes to the disk, the buffer is freed. Returns whether there
  * was room at once. */

@@ -23,7 +23,8 @@ static void close_session(struct session *session)
     for (size_t i = 0; i < session->count; i++) {
         cx_repo *repo = session->destinations[i].repo;
 
-        if (session->pace->turn == TURN_BETWEEN && repo != NULL && !session->destinations[i].failed)
+        if (repo != NULL && !session->destinations[i].failed &&
+            (session->pace->turn == TURN_BETWEEN || cx_dest_folder(repo->dest) == NULL))
             session->connections[repo->view - session->views] = CX_TAKE(repo->dest);
         cx_repo_close(&session->destinations[i].repo);
         cx_json_free(&session->destinations[i].result);
@@ -184,9 +185,11 @@ static bool find_due(struct session *session, struct destination *destination, c
 
 /* ---- the work */
 
-static bool open_repo(const struct session *session, const json_t *destination, cx_repo **repo,
-                      cx_err *err)
+/* Opens the policy's destination number `at`, with the connections that an earlier session has left. */
+static bool open_repo(const struct session *session, size_t at, cx_repo **repo, cx_err *err)
 {
+    const json_t *destination =
+        json_array_get(json_object_get(session->backup, "destinations"), at);
     const struct run_options *option = session->option;
     const cx_repo_owner owner = {
         .cluster = option->cluster != NULL ? option->cluster : session->config->cluster,
@@ -194,6 +197,10 @@ static bool open_repo(const struct session *session, const json_t *destination, 
 
     if (!cx_repo_open(cx_json_text_or_empty(destination, "dest"), &owner, repo, err))
         return false;
+    if (at < DESTINATIONS_MAX && session->connections[at] != NULL) {
+        cx_dest_close(&(*repo)->dest);
+        (*repo)->dest = CX_TAKE(session->connections[at]);
+    }
     (*repo)->name = cx_strdup(session->name);
     cx_dest_allow_new((*repo)->dest);
     backup_read_earlier_keys(session->config, *repo);
@@ -218,15 +225,11 @@ static bool open_destinations(struct session *session, cx_err *err)
         destination->result = json_pack(
             "{s:o, s:o, s:n, s:b, s:b, s:i}", "repo", cx_json_text(destination->name), "name",
             cx_json_text(session->name), "id", "verified", false, "checked", false, "pruned", 0);
-        if (!open_repo(session, json, &destination->repo, &failure)) {
+        if (!open_repo(session, at, &destination->repo, &failure)) {
             fail_destination(destination, &failure);
             continue;
         }
         destination->repo->view = &session->views[at];
-        if (session->connections[at] != NULL) {
-            cx_dest_close(&destination->repo->dest);
-            destination->repo->dest = CX_TAKE(session->connections[at]);
-        }
         if (!cx_dest_limit(destination->repo->dest, &session->option->limits, json, err))
             return false;
         if (!find_due(session, destination, &failure))
@@ -520,16 +523,12 @@ static bool run_names(struct session *like, struct outcome *outcome, cx_err *err
 bool backup_run_sessions(struct session like, struct outcome *outcome, cx_err *err)
 {
     cx_view views[DESTINATIONS_MAX] = {0};
-    cx_dest *connections[DESTINATIONS_MAX] = {0};
     bool is_done;
 
-    like.connections = connections;
     like.views = views;
     is_done = run_names(&like, outcome, err);
-    for (size_t i = 0; i < DESTINATIONS_MAX; i++) {
+    for (size_t i = 0; i < DESTINATIONS_MAX; i++)
         cx_view_free(&views[i]);
-        cx_dest_close(&connections[i]);
-    }
     return is_done;
 }
 
@@ -588,7 +587,7 @@ bool backup_run_upkeep(const struct session *like, size_t at, struct outcome *ou
     }
     if (failed.count > 0 && saved.count == 0) /* it may be out of reach, or the wrong disk */
         return true;
-    if (!open_repo(like, destination, &repo, err) ||
+    if (!open_repo(like, at, &repo, err) ||
         !cx_dest_limit(repo->dest, &like->option->limits, destination, err))
         return false;
     cx_minisign_public_of(like->keys->sign_key, &key);

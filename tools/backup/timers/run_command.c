@@ -112,6 +112,16 @@ static bool is_for_history(const struct session *session, const struct outcome *
     return session->pace->is_failing && outcome->ok;
 }
 
+struct connections {
+    cx_dest *items[DESTINATIONS_MAX];
+};
+
+static void close_connections(struct connections *connections)
+{
+    for (size_t i = 0; i < DESTINATIONS_MAX; i++)
+        cx_dest_close(&connections->items[i]);
+}
+
 static bool follow_policy(cx_run *run, const struct run_options *option, const cx_config *config,
                           cx_err *err)
 {
@@ -119,6 +129,7 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     CX_AUTO(cx_list_free) cx_list dests = {0};
     CX_AUTO(backup_close_keys) backup_keys keys = {0};
     CX_AUTO(cx_free) char *folder = backup_key_folder(run);
+    CX_AUTO(close_connections) struct connections connections = {0};
     struct session session = {.run = run, .option = option, .keys = &keys};
     struct outcome outcome = {.destinations = json_array(), .upkeep = json_array(), .ok = true};
     CX_AUTO(cx_json_free)
@@ -138,6 +149,7 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     CX_AUTO(backup_pace_close) backup_pace pace = backup_pace_open(&session);
 
     session.pace = &pace;
+    session.connections = connections.items;
     if (!take_turn(&session, &outcome, err))
         return false;
     if (pace.turn != TURN_HOUR) {

@@ -56,7 +56,7 @@ struct session { /* of the node, or of one service */
     const char *last_name; /* of the service whose files this run saves last; NULL: none */
     struct destination destinations[DESTINATIONS_MAX];
     size_t count;
-    cx_dest **connections; /* to the destinations, which the names of an interim run hand on */
+    cx_dest **connections; /* to the destinations, which each session hands on to the next */
     cx_view *views;        /* of the destinations, for all sessions */
     /* Only these names are backed up, at this destination, due or not; NULL: what is due. */
     const cx_list *repairs;
