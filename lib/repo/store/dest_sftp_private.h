@@ -11,7 +11,7 @@ enum {
     BLOCK_SIZE = 32 * 1024, /* of a read or write: what every server must take */
     BLOCKS_MAX = 128,       /* in a batch */
     FOLDERS_MAX = 64,       /* that are listed at once */
-    MORE_MAX = 2,           /* connections beside the first */
+    MORE_MAX = 3,           /* connections beside the first */
     SILENCE_MS = 60000,
 };
 enum { READS = 1, WRITES = 2, CREATES = 8, TRUNCATES = 16, EXCLUSIVE = 32, WITH_MODE = 4 };
