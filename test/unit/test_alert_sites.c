@@ -138,7 +138,10 @@ static void the_newest_site_leads_the_title_and_gets_the_commands(void **state)
     (void)state;
     world_open(&world);
     set_status(world.old, "critical");
+    json_object_set_new(world.old, "message", json_string("http://old.org/ answers 500"));
     expect_within(&world, 10, "old.org is failing on node-1;");
+    assert_string_equal(cx_json_text_or_empty(world.last, "message"),
+                        "http://old.org/ answers 500");
     json_object_set_new(world.shop, "site", json_string("shop.org/a b"));
     set_status(world.shop, "critical");
     expect_within(&world, 10, "shop.org/a b, old.org are failing on node-1;");

@@ -3,6 +3,7 @@
 
 #include "alert_private.h"
 #include "policy/checks.h"
+#include "service/service.h"
 
 enum {
     NAMES_SHOWN = 3,
@@ -72,12 +73,13 @@ static bool has_mixed_aims(const json_t *failures)
 }
 
 /* Words a failure, with the program behind it and the `suspects`. Caller owns. */
-static char *describe_failure(const json_t *failure, const cx_list *suspects)
+static char *describe_failure(const json_t *failure, bool with_check, const cx_list *suspects)
 {
     cx_buffer text = {0};
 
-    cx_buffer_addf(&text, "%s: %.*s", cx_json_text_or_empty(failure, "part"), MESSAGE_MAX,
-                   cx_json_text_or_empty(failure, "message"));
+    if (with_check)
+        cx_buffer_addf(&text, "%s: ", cx_json_text_or_empty(failure, "part"));
+    cx_buffer_addf(&text, "%.*s", MESSAGE_MAX, cx_json_text_or_empty(failure, "message"));
     if (json_object_get(failure, "program") != NULL)
         cx_buffer_addf(&text, " (served by %.*s)", MESSAGE_MAX,
                        cx_json_text_or_empty(failure, "program"));
@@ -109,6 +111,10 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
     CX_AUTO(cx_list_free) cx_list names = {0}, hosts = {0}, others = {0};
     CX_AUTO(cx_json_free) json_t *lines = json_array();
     bool is_mixed = has_mixed_aims(failures);
+    /* A website's check is named after its URL, and the headline has the site and the host. */
+    bool is_lone_website = json_array_size(failures) == 1 &&
+                           strcmp(alert->subject, CX_SERVICE_WEBSITES) == 0 &&
+                           json_object_get(json_array_get(failures, 0), "website") != NULL;
     const json_t *failure;
     size_t at;
 
@@ -126,7 +132,7 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
         else
             cx_list_add_once(&hosts, host);
         cx_list_add_once(&names, name_failure(alert, failure));
-        words = describe_failure(failure, at == 0 ? suspects : &(cx_list){0});
+        words = describe_failure(failure, !is_lone_website, at == 0 ? suspects : &(cx_list){0});
         if (message.size < MESSAGE_MAX)
             cx_buffer_addf(&message, "%s%s", at > 0 ? "; " : "", words);
         add_to_site_line(lines, failure, words);
