@@ -35,6 +35,18 @@ END
     [[ ${stderr_lines[0]} == *"shop is Ubuntu 26.04 on riscv64; this is Debian 13 on $cpu"* ]]
 }
 
+@test "systems: the result of a dry run ends with the advice against this system" {
+    local result='{node_id: "shop", lost: "cluster", restored: [], missing: [], next: []}' page=$CX_ROOT/libexec/lib/recover/page.jq
+    need_host dpkg
+    describe_hosts "ubuntu 26.04 resolute" "debian 13 trixie"
+    run -0 on_host <<<"compare_systems; jq -n '$result' | add_systems | jq -r --argjson dry true -f '$page'"
+    assert_regex "${lines[-1]}" 'the safe choice is a server with Ubuntu 26.04'
+
+    describe_hosts "debian 12 bookworm" "debian 13 trixie"
+    run -0 on_host <<<"compare_systems; jq -n '$result' | add_systems | jq -r --argjson dry true -f '$page'"
+    refute_output --partial "The systems differ"
+}
+
 # had_package NAME PATH…: the lost host's dpkg knows it.
 had_package() {
     mkdir -p kept/work/var/lib/dpkg/info

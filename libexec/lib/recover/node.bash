@@ -291,9 +291,10 @@ renew_majority() {
 # replace_storage_key: a key of the settings that still works stays, since --credentials-file may have more rights than hosts should.
 replace_storage_key() {
     local secret old new
-    ! is_planned || return 0
     outcome=skipped
-    [[ -n ${option[credentials_file]} ]] && settings_have_backups || return 0
+    [[ -n ${option[credentials_file]} ]] || return 0
+    ! is_planned || return 0
+    settings_have_backups || return 0
     while IFS=$'\t' read -r -u 3 secret old new; do
         ! cx-backup records --repo "$old" --json &>/dev/null || continue
         cx-backup records --repo "$new" --json &>/dev/null || continue

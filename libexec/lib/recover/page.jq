@@ -1,4 +1,5 @@
 # The result of `caxton recover`, for a person at the terminal. $dry: it was a dry run.
+include "system" {search: "./"};
 include "owners" {search: "./"};
 include "others" {search: "./"};
 def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?"); # names and reasons may come from a backup
@@ -51,4 +52,7 @@ def commands:
 (.missing[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)"),
 (select(.held) | "Until its services have their data, this host starts no job or agent. To do without one: sudo caxton recover --give-up SERVICE"),
 (select(.next != []) | if .rehearsal then "To rehearse the other hosts:" else "For each further lost host, install the package on an empty one, and run there:" end),
-(.next[] | "  \(plain)")
+(.next[] | "  \(plain)"),
+# The plan has scrolled this warning off the screen.
+(select($dry) | .node_id as $node | .systems | objects | select(.differences - ["newer_release"] != [])
+ | "", "The systems differ:", "- \(describe_systems($node) | plain).")
