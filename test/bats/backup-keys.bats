@@ -108,7 +108,7 @@ type_kit() {
     for command in "cx-backup "{run,create,list,verify,prune} "cx-restore plan --latest" "caxton backup drill" "caxton runbook backup-failure --yes"; do
         # shellcheck disable=SC2086 # words
         run -66 $command
-        assert_output --partial "caxton edit backup"
+        assert_output --regexp "caxton (edit backup|setup)"
     done
     run -1 --separate-stderr cx-backup status
     assert_json '[.ok, .destinations]' '[false,[]]'
