@@ -162,6 +162,21 @@ static void the_backups_get_a_tick_only_if_nothing_speaks_against_it(void **stat
     }
 }
 
+static void first_backups_that_are_under_way_get_no_advice(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(&scene, "node", "a", "recoverable", "warning",
+              "no drill: `sudo caxton backup drill`");
+    assert_has(summarize(&scene), "sudo caxton");
+    json_object_set_new(json_array_get(scene.checks, json_array_size(scene.checks) - 1),
+                        "under_way", json_true());
+    assert_has(summarize(&scene), "✗ not recoverable");
+    assert_has(summarize(&scene), "are under way");
+    assert_null(strstr(summarize(&scene), "sudo caxton"));
+}
+
 static void a_healthy_cluster_takes_a_few_lines(void **state)
 {
     CX_AUTO(scene_free) struct scene scene = new_scene(false);
@@ -475,6 +490,7 @@ int main(void)
         cmocka_unit_test(only_known_commands_with_plain_names_become_advice),
         cmocka_unit_test(a_lone_host_shows_its_sites_and_nothing_of_a_cluster),
         cmocka_unit_test(the_backups_get_a_tick_only_if_nothing_speaks_against_it),
+        cmocka_unit_test(first_backups_that_are_under_way_get_no_advice),
         cmocka_unit_test(a_healthy_cluster_takes_a_few_lines),
         cmocka_unit_test(receivers_count_only_if_a_living_watcher_has_them),
         cmocka_unit_test(the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry),

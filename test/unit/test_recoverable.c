@@ -189,6 +189,33 @@ static void only_the_kit_of_an_earlier_cx_gets_a_note(void **state)
     }
 }
 
+static void only_what_a_running_job_will_end_is_under_way(void **state)
+{
+    static const struct {
+        const char *change;
+        bool is_under_way;
+    } rows[] = {
+        {FACTS("'is_job_running':true,'drill':null"), true},
+        {FACTS("'is_job_running':true,'drill':null,'copies':null"), true},
+        {FACTS("'drill':null"), false},
+        {FACTS("'is_job_running':true,'copies':null"), false},
+        {FACTS("'is_job_running':true,'drill':null,'has_identity':false"), false},
+        {FACTS("'is_job_running':true,'drill':null,'storage_error':'refused'"), false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free) json_t *document = parse(healthy), *change = parse(rows[i].change);
+        CX_AUTO(cx_json_free) json_t *check = NULL;
+
+        json_object_update_recursive(document, change);
+        check = judge(document);
+        if (!cx_json_has_text(check, "status", "warning") ||
+            json_is_true(json_object_get(check, "under_way")) != rows[i].is_under_way)
+            fail_msg("row %zu: %s", i, cx_json_line(check));
+    }
+}
+
 static void a_node_that_does_not_answer_is_unknown(void **state)
 {
     CX_AUTO(cx_json_free) json_t *check = judge(NULL);
@@ -247,6 +274,7 @@ int main(void)
         cmocka_unit_test(what_has_failed_for_a_day_pages),
         cmocka_unit_test(every_reason_is_named_and_only_a_host_without_one_is_ok),
         cmocka_unit_test(only_the_kit_of_an_earlier_cx_gets_a_note),
+        cmocka_unit_test(only_what_a_running_job_will_end_is_under_way),
         cmocka_unit_test(a_node_that_does_not_answer_is_unknown),
     };
 

@@ -441,6 +441,18 @@ static json_t *choose_safety(const struct inquiry *inquiry)
     return best;
 }
 
+/* True if the running jobs will end every reason: the first drill follows the first backups by itself. */
+static bool is_first_work_under_way(const struct inquiry *inquiry)
+{
+    size_t awaited = (size_t)(json_object_get(inquiry->reasons, "no_backup") != NULL) +
+                     (size_t)(json_object_get(inquiry->reasons, "no_drill") != NULL);
+
+    return awaited > 0 && awaited == json_object_size(inquiry->reasons) &&
+           json_is_true(json_object_get(inquiry->facts, "is_job_running")) &&
+           json_is_true(json_object_get(inquiry->facts, "has_identity")) &&
+           !json_is_object(json_object_get(inquiry->facts, "drill"));
+}
+
 static char *describe_success(const json_t *facts)
 {
     cx_buffer text = {0};
@@ -504,6 +516,8 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
         json_object_set(json_array_get(checks, at), "unsafe", unsafe);
     if (message.size > 0)
         json_object_set(json_array_get(checks, at), "reasons", texts);
+    if (is_first_work_under_way(&inquiry))
+        json_object_set_new(json_array_get(checks, at), "under_way", json_true());
     if (json_object_get(reasons, "records") != NULL &&
         json_object_get(inquiry.facts, "storage_error") != NULL)
         json_object_set_new(json_array_get(checks, at), "storage_failed", json_true());

@@ -106,6 +106,14 @@ static int64_t find_oldest_service(const json_t *node, int64_t oldest_ms)
     return oldest_ms;
 }
 
+static bool is_first_work_under_way(const json_t *checks)
+{
+    for (size_t i = 0; i < json_array_size(checks); i++)
+        if (json_is_true(json_object_get(json_array_get(checks, i), "under_way")))
+            return true;
+    return false;
+}
+
 /* The age is that of the data that has waited longest. */
 static void describe_existing(const summary_facts *facts, cx_buffer *text)
 {
@@ -132,7 +140,7 @@ static void describe_existing(const summary_facts *facts, cx_buffer *text)
         oldest_ms = find_oldest_service(node, oldest_ms);
     }
     if (without.count == count) {
-        if (is_set_up)
+        if (is_set_up && !is_first_work_under_way(facts->checks))
             cx_buffer_add_text(text, "; none yet: `sudo caxton backup run` makes one");
         return;
     }

@@ -198,6 +198,11 @@ static bool add_lines(const summary_problem *problem, int64_t wall_ms, cx_buffer
 static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
 {
     add_title(problem, wall_ms, out);
+    if (problem->hosts.count == 1 && json_is_true(json_object_get(problem->check, "under_way"))) {
+        layout_paragraph(out, "", "the first backups and a drill are under way: wait for their end",
+                         MESSAGE_LINES_MAX);
+        return;
+    }
     if (add_leftovers(problem, out))
         return;
     if (!add_long_commands(problem, out) && !add_lines(problem, wall_ms, out))

@@ -16,6 +16,8 @@
 
 enum { NOTE_MAX = 1024 * 1024 };
 
+#define SYSTEM_UNITS "/sys/fs/cgroup/system.slice/"
+
 /* Takes path. NULL unless the file has an object. */
 static json_t *read_note(char *path)
 {
@@ -201,6 +203,14 @@ static json_t *describe_unsaved(const cx_config *config)
     return note != NULL || !cx_exists(directory) ? note : json_object();
 }
 
+/* A unit has its control group only while it runs. The states of the timers would be some seconds late. */
+static bool is_backup_job_running(void)
+{
+    return cx_exists(SYSTEM_UNITS "cx-backup.service") ||
+           cx_exists(SYSTEM_UNITS "cx-backup-services.service") ||
+           cx_exists(SYSTEM_UNITS "cx-backup-drill.service");
+}
+
 /* ---- public */
 
 json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_note)
@@ -218,7 +228,7 @@ json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_not
     json_t *findings = list_findings(config, destinations, json_object_get(backup_note, "copies"));
 
     return json_pack(
-        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*, s:O*, s:o}",
+        "{s:o, s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*, s:o*, s:o*, s:O*, s:O*, s:o, s:o*}",
         "destinations", destinations, "findings", findings, "copies",
         json_object_get(backup_note, "copies"), "kit", describe_kit(config, kit, records),
         "unstored", kit != NULL ? find_unstored(config, records, findings) : NULL, "drill",
@@ -226,5 +236,6 @@ json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_not
         "pending", json_object_get(recovering, "pending"), "storage_error",
         kit != NULL ? find_storage_error(records) : NULL, "unsaved", describe_unsaved(config),
         "notes", json_object_get(rest, "notes"), "ports", json_object_get(ports, "findings"),
-        "formats", cx_formats_to_json());
+        "formats", cx_formats_to_json(), "is_job_running",
+        is_backup_job_running() ? json_true() : NULL);
 }
