@@ -153,3 +153,44 @@ list_unlisted_names() {
     inside move <<<"$stand_ins"'; parse_options --with-search-path; recall_options; echo "$keys_of_move" >preparation'
     inside move <<<"$stand_ins"'; recall_options; restore_service_streams db'
 }
+
+@test "steps: a dry run plans to fetch images only if the lost host had some" {
+    run -0 inside recover <<'END'
+        parse_options --dry-run
+        is_step_done() { false; }
+        facts=facts
+        for images in '[]' '[{}]'; do echo "{\"images\": $images}" >facts && fetch_images && echo "$outcome"; done
+END
+    assert_output $'skipped\nplanned'
+}
+
+@test "question: it names a lone server, however many addresses that has had" {
+    run -0 inside recover <<'END'
+        parse_options --quiet --node-id shop
+        known_addresses() { echo '["192.0.2.1:8080", "192.0.2.2:8080"]'; }
+        for name in lost_ports_state refuse_unseen_members; do eval "$name() { :; }"; done
+        confirm_rest() { echo "$1"; }
+        lost=cluster CX_CONFIG=$PWD/config.yaml
+        echo '{"hosts": []}' | tee "$scratch/survey.json" >"$scratch/present.json"
+        for others in '[]' '["mail"]'; do echo "{\"others\": $others}" >"$scratch/recovery.json" && confirm_recovery; done
+END
+    assert_output $'Is shop really lost?\nAre all hosts of the cluster really lost?'
+}
+
+@test "result: it names the silence of a move, and not that of the recovery itself" {
+    run -0 inside recover <<'END'
+        cx-health() {
+            jq -n '{id: "a1", name: "*", subject: "websites.shop", kind: "procedure", ends_at: "2027-01-05T05:42:00Z"}
+                | {silences: [.reason = ("move", "recover-1")]}'
+        }
+        add_silences <<<'{"notes": []}'
+END
+    assert_json '.notes | map(test("websites.shop until 2027-01-05 05:42 UTC.*unsilence .a1"))' '[true]'
+}
+
+@test "kit: the refusal of a passphrase file that others can read names the chmod" {
+    install -m 0644 /dev/stdin passphrase <<<'correct horse'
+    touch kit
+    CX_CONFIG=$PWD/config.yaml run -77 --separate-stderr recover --kit kit --passphrase-file passphrase --dry-run
+    assert_regex "$stderr" 'chmod 600 passphrase'
+}

@@ -143,7 +143,7 @@ bring_back() {
     on node-1 systemctl stop postgresql
     wait_until 180 has_received /topic 'service_down postgresql'
     power_off node-1
-    bring_back "really lost? [y/N]"
+    bring_back "[y/N]"
 }
 
 @test "first cluster: three hosts are recoverable after four commands; the loss of the first pages, and it comes back" {

@@ -108,8 +108,12 @@ restore_image_names() {
 # fetch_images: a step.
 fetch_images() {
     local name reason
+    if [[ $(old_value '.images | length') == 0 ]]; then
+        outcome=skipped
+        return
+    fi
     step_has_work images || return 0
-    if [[ $(old_value '.images | length') == 0 ]] || ! has_docker || ! are_rest_files_back; then
+    if ! has_docker || ! are_rest_files_back; then
         outcome=skipped
         return
     fi
