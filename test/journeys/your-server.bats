@@ -37,11 +37,11 @@ begin_block() {
     enter "$1" "set -e; $(block "$page" "$2" "${3:-1}" | sed -e "$as_reader" -e "${4-}" -e 's/caxton status$/& || [ $? = 1 ]/')"
 }
 
-# end_block NAME: the screen has fitted, and was never silent for long.
+# end_block NAME: the screen has fitted, and was never silent for long, given the share of the CPUs that the machine has had.
 end_block() {
     await_end
     (($(grep -v cxj1 <<<"$output" | LC_ALL=C.UTF-8 wc -L) <= 80))
-    (($(measure_silence "$1") <= 10)) || fail "the screen was silent for $(measure_silence "$1") s"
+    (($(measure_silence "$1") <= 10 * $(patience))) || fail "the screen was silent for $(measure_silence "$1") s"
 }
 
 type_block() { # NAME HEADING [NUMBER [SED]]
