@@ -155,22 +155,18 @@ static bool open_segments(void *prune, cx_err *err)
     return cx_prune_open_segments(prune, err);
 }
 
-static bool open_packs(void *prune, cx_err *err)
-{
-    return cx_prune_open_packs(prune, err);
-}
-
-/* The backups are listed before the packs, so that all which they need is in the second listing. */
+/* The backups are listed before the packs, so that all which they need is in the second listing. That listing is no errand: it may
+ * take every handle that an SFTP server allows. */
 static bool look_around(struct prune *prune, cx_err *err)
 {
     cx_repo *repo = prune->spec->repo;
-    const cx_dest_errand errands[] = {
-        {read_writers, prune}, {open_segments, prune}, {open_packs, prune}};
+    const cx_dest_errand errands[] = {{read_writers, prune}, {open_segments, prune}};
 
     prune->host_ms = cx_wall_ms();
     return cx_dest_now(repo->dest, &prune->now_ms, err) &&
            cx_repo_every_backup(repo, &prune->stored, err) &&
-           cx_dest_run_errands(repo->dest, errands, CX_COUNT(errands), err);
+           cx_dest_run_errands(repo->dest, errands, CX_COUNT(errands), err) &&
+           cx_prune_open_packs(prune, err);
 }
 
 bool cx_prune(const cx_prune_spec *spec, cx_pruned *pruned, cx_err *err)
