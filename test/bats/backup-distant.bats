@@ -49,3 +49,14 @@ teardown() {
     (ulimit -n 100 && cx-restore run --quiet --repo "$repo" --service shop)
     for file in src/{1..8}/{1..16}; do cmp photo "$file"; done
 }
+
+@test "a server that admits one connection is asked for at most one more" {
+    printf '%s\n' '#!/bin/sh' "exec flock -n '$PWD/only-one' /usr/lib/openssh/sftp-server \"\$@\"" >server
+    chmod +x server
+    start_sshd "$PWD/server"
+    start_slow_link 150
+    repo=$(sftp_url "$PWD/far" "$link_port")
+    head -c 16M /dev/urandom >src/large
+    save
+    (($(logins) <= 2)) # on busy CPUs, the first may never be full
+}

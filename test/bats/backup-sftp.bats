@@ -30,12 +30,8 @@ restores() {
 
 # start_link DELAY_MS [CUT…]: $repo goes through test/bad-link.py.
 start_link() {
-    local port
-    port=$(free_port)
-    rm -f link.log
-    start_daemon link /usr/bin/python3 "$CX_ROOT/test/bad-link.py" "$sshd_host" "$port" "$sshd_port" "$@"
-    wait_until 10 grep -q listening link.log
-    repo=$(sftp_url "${files// /%20}" "$port")
+    start_slow_link "$@"
+    repo=$(sftp_url "${files// /%20}" "$link_port")
 }
 
 follow_hint() {

@@ -31,6 +31,14 @@ sftp_url() {
     echo "sftp://$(id -un)@$sshd_host:${2:-$sshd_port}/$1?host_key=$host_key&credentials_file=$sshd_key"
 }
 
+# start_slow_link DELAY_MS [CUT…]: sets $link_port, which leads to the server as test/bad-link.py says.
+start_slow_link() {
+    link_port=$(free_port)
+    rm -f "$BATS_TEST_TMPDIR/link.log"
+    start_daemon link /usr/bin/python3 "$CX_ROOT/test/bad-link.py" "$sshd_host" "$link_port" "$sshd_port" "$@"
+    wait_until 10 grep -q listening "$BATS_TEST_TMPDIR/link.log"
+}
+
 logins() {
     grep -c 'Accepted publickey' "$BATS_TEST_TMPDIR/sshd.log"
 }
