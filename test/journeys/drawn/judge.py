@@ -30,7 +30,7 @@ MAY_BE_MISSING = {
     "last-drop": "a hook of ifupdown loads its firewall, and belongs to the machine. Only an image's ufw keeps its port shut",
 }
 # An image's ufw keeps these shut, and a note is enough for that.
-DATABASE_PORTS = ("3306/tcp", "5432/tcp", "5433/tcp", "6379/tcp", "11211/tcp")
+DATABASE_PORTS = ("2379/tcp", "2380/tcp", "3306/tcp", "5432/tcp", "5433/tcp", "6379/tcp", "8086/tcp", "11211/tcp")
 
 
 class Difference(NamedTuple):
@@ -90,9 +90,12 @@ def list_differences(inventories, outputs, named_by):
     found = list(compare_inventories(*inventories))
     # Where a firewall has shut a port, to name that firewall explains a visit, but never a look.
     shut = [each.named_by for each in found if each.what.startswith("reachable") and each.is_loss]
+    shut_on_purpose = " ".join(each.what for each in found if each.what.startswith("reachable") and each.detail.endswith("none") and not each.is_loss)
     for (part, command), (old, new) in outputs.items():
         patterns = named_by[part] + (shut if command == "visit" else [])
-        found += compare_part(part, command, old, new, "|".join(patterns) or word(part))
+        is_excused = command == "visit" and any(re.search(pattern, shut_on_purpose) for pattern in named_by[part])
+        for each in compare_part(part, command, old, new, "|".join(patterns) or word(part)):
+            found.append(each._replace(is_loss=False) if is_excused else each)
     return found
 
 

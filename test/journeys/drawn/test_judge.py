@@ -58,6 +58,14 @@ class Judge(unittest.TestCase):
                 differences = list_differences((BEFORE, FRESH, after), outputs, {"queue": ["rabbit"]})
                 self.assertEqual({each.what: fault for each in differences if (fault := find_fault(each, [said], status))}, expected)
 
+    def test_a_note_is_enough_for_a_database_that_the_ufw_of_the_image_keeps_shut(self):
+        before, after = {("port", "8086/tcp"): "public", ("reachable", "8086/tcp"): "yes"}, {("port", "8086/tcp"): "public"}
+        outputs = {(part, command): (WELL, FAILED) for part in ("influxdb", "queue") for command in ("visit", "look")}
+        others = ["look influxdb", "visit queue", "look queue"]
+        for fresh, losses in [({("unit", "ufw.service"): "enabled"}, others), ({}, ["reachable 8086/tcp", "visit influxdb", *others])]:
+            differences = list_differences((before, fresh, after), outputs, {"influxdb": [r"\b8086\b"], "queue": ["rabbit"]})
+            self.assertEqual([each.what for each in differences if each.is_loss], losses)
+
     def test_only_the_people_of_the_image_may_gain_a_right(self):
         judged = list_judged_accounts(BEFORE | {("user", "admin"): "1001"}, FRESH | {("user", "admin"): "1000"})
         before = {("", "exists", "/diary"), ("ops", "is in", "adm")}
