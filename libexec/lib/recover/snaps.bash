@@ -38,7 +38,7 @@ install_snap() {
     if [[ $2 == x* ]]; then
         fetch_files "$kept/work/snap" '{only: [$file]}' --arg file "$file" || return
         # Only a further installation counts from x1 to x2. Beyond x29 that takes too long, and report_snaps says how to copy the data.
-        if [[ $2 == x?([12])[0-9] ]]; then count=${2#x}; fi
+        if [[ $2 == x?([12])[0-9] ]]; then count=$(integer <<<"${2#x}"); fi
         while ((count-- > 0)); do
             quietly timeout 15m snap install --dangerous ${4:+"$4"} "$kept/work/snap$file" || return
         done
