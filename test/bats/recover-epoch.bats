@@ -219,7 +219,7 @@ has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
 }
 
 is_shown_as_lost() {
-    on "$1" caxton status --json | jq -e --arg node "node-$2" 'any(.checks[]; .node_id == $node and .status == "critical"
+    { on "$1" caxton status --json || true; } | jq -e --arg node "node-$2" 'any(.checks[]; .node_id == $node and .status == "critical"
         and (.message | contains("is lost and not yet recovered") and contains("--node-id \($node)")))'
 }
 
