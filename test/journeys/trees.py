@@ -28,7 +28,7 @@ LEFT_OUT += ["*/containers/storage/vfs*", "*/containers/storage/overlay*"]  # a 
 LEFT_OUT += ["/srv/mysql", "/srv/postgresql/archive", "/srv/fast/PG_*"]  # the parts' databases come back from dumps
 LEFT_OUT += ["/srv/forum/db/*", "/var/lib/docker/volumes/ledger/_data/*"]
 OWN_UNITS = """backup backup-services backup-drill jobs patch renew maintenance-sample maintenance-daily maintenance-weekly
-    maintenance-monthly maintenance-quarterly ca-serve gossip health-watch node service-checks settings""".split()
+    maintenance-monthly maintenance-quarterly ca-serve gossip health-watch node service-checks settings way-back""".split()
 LEFT_OUT += [f"/etc/systemd/system/{directory}cx-{name}.*" for name in OWN_UNITS for directory in ("", "*/")]
 # What the hand-over of a move adds to the old machine, to keep it from serving.
 OF_HAND_OVER = ["/etc/systemd/system.control*", "/etc/systemd/system/*cx-hand-over.*", "/root/.local/state/cx/runs/*/move/*"]

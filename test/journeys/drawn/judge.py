@@ -70,6 +70,8 @@ def compare_inventories(before, fresh, after):
             continue  # a system account is known by its name
         if name in ("networking.service", "systemd-resolved.service"):
             continue  # how a machine sets its network up is its own affair
+        if name.startswith("cx-way-back."):
+            continue  # a move adds these units, as the manual says
         if kind == "reachable" and ("port", name) in before.keys() ^ after.keys():
             continue  # the port's own difference says it
         is_loss = kind in ("running", "port", "reachable", "mount") and new is None
