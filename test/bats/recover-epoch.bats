@@ -230,6 +230,8 @@ is_shown_as_lost() {
     lose 2
     on 1 take-over >/dev/null
     is_shown_as_lost 1 2
+    # Gossip saves its members a moment later. After a kill before that, node-2 is critical as one that does not answer.
+    wait_until 20 grep '^gone: node-2 ' c/node-1/data/gossip.state
     local-cluster kill 1
     local-cluster start 1
     wait_until 20 is_shown_as_lost 1 2
