@@ -102,7 +102,8 @@ has_begun() { # STEP
 
     mount_disk node-2 empty /srv/photos
     recover 1
-    assert_json '[.held, [.missing[].what], any(.notes[]; contains("/etc/sysctl.d/90-shop.conf"))]' '[false,["firewall","sshd allowusers"],true]'
+    assert_json '[.held, ([.missing[].what] | sort)]' '[false,["firewall","sshd allowusers"]]'
+    on node-2 grep 'behind 10.0.0.1' /etc/sysctl.d/90-shop.conf # an address in a comment holds no file back
     assert_equal "$(on node-2 cat /srv/{photos,archive}/a | xargs)" "old newer"
     assert_equal "$(as_admin 'sudo sshd -T | grep ^passwordauth')" "passwordauthentication no"
     is_anything_running
