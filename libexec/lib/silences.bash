@@ -46,6 +46,16 @@ keep_node_silenced() {
     )
 }
 
+is_no_page_held_back() {
+    ! jq -ne --arg node "$1" 'any(inputs.alerts[]?; .subject == $node and .severity == "critical" and .state == "silenced")' \
+        < <(cx-health alerts --json)
+}
+
+# await_watcher NODE: after keep_node_silenced. The watcher learns only in a later round that the node is back, and would page until then.
+await_watcher() {
+    [[ ! -e $scratch/silenced ]] || poll 45 is_no_page_held_back "$1" || true
+}
+
 # end_silences NODE: those of this run.
 end_silences() {
     local id ids
