@@ -51,9 +51,9 @@ is_no_page_held_back() {
         < <(cx-health alerts --json)
 }
 
-# await_watcher NODE: after keep_node_silenced. The watcher learns only in a later round that the node is back, and would page until then.
+# await_watcher NODE: before its silence ends. The watcher learns only in a later round that the node is back, and would page until then.
 await_watcher() {
-    [[ ! -e $scratch/silenced ]] || poll 45 is_no_page_held_back "$1" || true
+    is_dry_run || poll 45 is_no_page_held_back "$1" || true
 }
 
 # end_silences NODE: those of this run.

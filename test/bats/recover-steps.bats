@@ -177,14 +177,13 @@ END
     assert_output $'Is shop really lost?\nAre all hosts of the cluster really lost?'
 }
 
-@test "end: the silence of a recovery lasts until the watcher has seen the node again" {
+@test "end: the silence of a recovery or a move lasts until the watcher has seen the node again" {
     run -0 inside recover <<'END'
         cx-health() {
             echo >>rounds
             jq -n --argjson round "$(wc -l <rounds)" '{alerts: [{subject: "node-1", severity: "critical", state: "silenced"}
                 | select($round < 3), .subject = "node-2", .severity = "warning"]}'
         }
-        touch "$scratch/silenced"
         await_watcher node-1
         wc -l <rounds
 END

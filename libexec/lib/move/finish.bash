@@ -210,6 +210,7 @@ end_silence() {
         run_id=move add_silence '*' - 3600 <<<"$checks"
         add_note "The checks of the websites that answer here are silenced for an hour, so that DNS can follow."
     fi
+    is_held || await_watcher "${option[node_id]}"
     run_id=move end_silences "${option[node_id]}"
 }
 
