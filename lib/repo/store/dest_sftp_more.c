@@ -1,8 +1,8 @@
 /* Further connections to a distant SFTP server: part of dest.h.
  *
  * OpenSSH lets 2 MiB be under way on a connection, which at 40 ms is 50 MB a second, however fast the line is. Storage boxes
- * allow only a few connections. So a second one is opened only when the first is seen to be full, the others only when the second
- * has opened, and none after a failure. */
+ * allow only a few connections. So a second one is opened only when the first is seen to be full, each further one only when the
+ * one before has opened, and none after a failure. */
 #include "base/time.h"
 #include "repo/store/dest_sftp_private.h"
 
@@ -52,8 +52,9 @@ void cx_sftp_note_moved(struct server *server, size_t bytes)
     cx_err ignored;
 
     pthread_mutex_lock(&server->mutex);
-    if (server->more_count == 0 ? is_first_full(server, bytes)
-                                : server->more_count < MORE_MAX && server->more[0] != NULL)
+    if (server->more_count == 0
+            ? is_first_full(server, bytes)
+            : server->more_count < MORE_MAX && server->more[server->more_count - 1] != NULL)
         at = server->more_count++;
     pthread_mutex_unlock(&server->mutex);
     if (at == MORE_MAX)
