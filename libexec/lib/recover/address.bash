@@ -62,8 +62,7 @@ offer_new_address() {
         return 0
     elif ${option[new_address]}; then
         if can_ask && ! ${option[yes]} && ! is_dry_run && ! ${option[rehearse]}; then
-            way_out=" If this host will get the old address later, answer no, and run the command again with --yes: cx then skips this question,"
-            way_out+=" and without your answer it leaves the old address in the settings"
+            way_out=" If this host will get the old address later, answer no, and run the command again with --yes and without --new-address"
         fi
         say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
     elif [[ -n $files ]]; then
