@@ -18,7 +18,7 @@ inside() {
 
 @test "steps: one new row and its function are run by the recovery, the rehearsal and both halves of a move" {
     local run stand_ins='
-        for name in "${function_of_step[@]}" accept_data_losses list_saved_services stop_without_data report_refusals end_silences; do
+        for name in "${function_of_step[@]}" accept_data_losses list_saved_services stop_without_data report_refusals await_watcher end_silences; do
             source <(echo "$name() { :; }")
         done
         restore_quotas() { echo "quotas in $phase: ${step_titles[$step]}"; }
@@ -178,16 +178,25 @@ END
 }
 
 @test "end: the silence of a recovery or a move lasts until the watcher has seen the node again" {
-    run -0 inside recover <<'END'
+    local run stand_ins
+    stand_ins=$(
+        cat <<'END'
         cx-health() {
             echo >>rounds
             jq -n --argjson round "$(wc -l <rounds)" '{alerts: [{subject: "node-1", severity: "critical", state: "silenced"}
                 | select($round < 3), .subject = "node-2", .severity = "warning"]}'
         }
-        await_watcher node-1
-        wc -l <rounds
+        for name in run_steps prepare_host rebuild_host finish_host list_passed_site_checks; do source <(echo "$name() { :; }"); done
+        is_held() { false; }
+        end_silences() { wc -l <rounds; }
+        option[node_id]=node-1 lost=host
+        : >rounds
 END
-    assert_output 3
+    )
+    for run in "recover act" "move end_silence"; do
+        run -0 inside "${run%% *}" <<<"$stand_ins; ${run#* }"
+        assert_output 3
+    done
 }
 
 @test "result: it names the silence of a move, and not that of the recovery itself" {
