@@ -51,7 +51,8 @@ is_no_page_held_back() {
         < <(cx-health alerts --json)
 }
 
-# await_watcher NODE: before its silence ends. The watcher learns only in a later round that the node is back, and would page until then.
+# await_watcher NODE: waits until no page about NODE is held back by a silence. Call it before end_silences: the watcher sees only
+# in a later round that the node is back.
 await_watcher() {
     is_dry_run || poll 45 is_no_page_held_back "$1" || true
 }

@@ -155,8 +155,8 @@ static bool open_segments(void *prune, cx_err *err)
     return cx_prune_open_segments(prune, err);
 }
 
-/* The backups are listed before the packs, so that all which they need is in the second listing. That listing is no errand: it may
- * take every handle that an SFTP server allows. */
+/* The packs are listed after the backups, so that the listing has all that those need. It runs alone, since it may take
+ * every handle that an SFTP server allows. */
 static bool look_around(struct prune *prune, cx_err *err)
 {
     cx_repo *repo = prune->spec->repo;

@@ -441,7 +441,7 @@ static json_t *choose_safety(const struct inquiry *inquiry)
     return best;
 }
 
-/* True if the running jobs will end every reason: the first drill follows the first backups by itself. */
+/* True if the running jobs will end every reason: the first drill follows hourly backups at once, and frequent ones by its timer. */
 static bool is_first_work_under_way(const struct inquiry *inquiry)
 {
     size_t awaited = (size_t)(json_object_get(inquiry->reasons, "no_backup") != NULL) +
