@@ -95,7 +95,7 @@ all_runbooks_survive() {
         name=$(basename "$path" .md) words=()
         case $(sed -n 2p "${path%.md}") in
             "# $name NODE:"*) words=(node-3) ;;
-            "# $name SERVICE:"*) words=(shop) ;;
+            "# $name SERVICE"[:\|]*) words=(shop) ;;
         esac
         survives caxton runbook "$name" "${words[@]}" --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
     done
