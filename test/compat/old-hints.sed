@@ -19,3 +19,4 @@ s/^(xyzzy plugh\|xyzzy\|).*/\1caxton --all/
 s/(nobody is paged: `)caxton edit alerts/\1sudo caxton setup/
 s/(local issue=.*host: )cx-ca issue/\1caxton security issue/
 s/(check_is .* ')cx-config opt-in/\1caxton config opt-in/
+s/^( {8}assert_output) --partial "caxton edit backup"/\1 --regexp "caxton (edit backup|setup)"/
