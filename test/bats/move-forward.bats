@@ -32,6 +32,7 @@ check_address() {
 END
 }
 
+# bats test_tags=ci
 @test "address: the old host keys prove it, and check digits do only where ssh does not answer" {
     local shut digits='option[forward_check]=$(make_address_check web "$(read_forward_address)")'
     start_sshd
@@ -47,6 +48,7 @@ END
     assert_json .ssh_port null
 }
 
+# bats test_tags=ci
 @test "address: one with the right keys that serves before the hand-over is this server itself" {
     start_sshd
     run -65 check_address sshd/ed25519.pub "$sshd_port" 'is_serving() { true; }'
@@ -94,6 +96,7 @@ END
 
 # ---- the way back
 
+# bats test_tags=ci
 @test "way back: even --force refuses while ssh has the old keys at the forwarded address, on whichever port" {
     start_sshd
     echo '{"forward": {"address": "new"}}' >note
@@ -116,6 +119,7 @@ END
 
 # ---- the old server's firewall
 
+# bats test_tags=ci
 @test "firewall: a port that a container had published is opened while it is passed on, and no other" {
     need_right network
     need nft iptables

@@ -177,6 +177,7 @@ END
     assert_equal "$(jq -c .address_notes recovering)" '[]'
 }
 
+# bats test_tags=ci
 @test "address: a listener or a loaded rule with an old value is missing, but no listener on the address of a VPN" {
     need_right firewall
     need_new_machine nft iptables python3

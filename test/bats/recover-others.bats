@@ -59,6 +59,7 @@ assert_pages() {
     assert_regex "$(jq -r --argjson dry false -f "$CX_ROOT/libexec/lib/recover/page.jq" <<<"$output")" "$1"
 }
 
+# bats test_tags=ci
 @test "names: the backup notes those of web servers, mail and certificates, and a new one within the hour" {
     with_names
     run -0 on_host <<'END'
@@ -71,6 +72,7 @@ END
     assert_output "$all_names"$'\n'"$all_names zoo"
 }
 
+# bats test_tags=ci
 @test "names: they come from the backup and its containers, or else from the restored files" {
     with_names
     tell '{"addresses": []}' </dev/null
