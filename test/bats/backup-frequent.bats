@@ -169,6 +169,7 @@ for number in itertools.count():
 
 @test "frequent: after a backup by hand, each row of list is one run, and its time selects that run's backups" {
     local word time times
+    ((EUID == 0)) || skip "only root saves the node and the services in one run"
     echo "{user: $(id -un), backup: {streams: {rows: {save: [cat, $PWD/rows], load: [cat]}}}}" >etc/services/db.yaml
     echo hand | tee rows >src/a
     cx-backup create --quiet --service shop >.created

@@ -31,6 +31,7 @@ setup() {
     cp -r "$CX_ROOT/libexec" .
     shared=$(mktemp -d) # curl runs as nobody
     chmod 755 "$shared"
+    unset SSL_CERT_FILE # curl refuses the empty one of common.bash, which it inherits unless root starts it
     mkdir answers services cache
     touch served
     printf '#!/bin/sh\ncat %s/served\n' "$PWD" >libexec/lib/find-websites
