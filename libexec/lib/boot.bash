@@ -42,7 +42,7 @@ unit_words() {
 
 # run_after_boot NAME SECONDS UID COMMAND…: as root. At the next boot, the unit NAME runs the command once as that user, when
 # the node has started, and is removed. A boot that comes more than SECONDS from now only removes it: nobody expects the
-# command by then.
+# command by then. The unit's file stays until the command runs, or a daemon-reload during the boot would drop the command.
 run_after_boot() {
     local file=/etc/systemd/system/$1.service link=/etc/systemd/system/multi-user.target.wants/$1.service command
     command=$(unit_words "${@:4}")
@@ -56,10 +56,11 @@ Wants=network-online.target
 Type=exec
 User=$3
 SyslogIdentifier=$1
-ExecCondition=+/bin/sh -c 'rm -f $link $file; [ \$\$(date +%%s) -le $((EPOCHSECONDS + $2)) ]'
+ExecCondition=+/bin/sh -c 'rm -f $link; [ \$\$(date +%%s) -le $((EPOCHSECONDS + $2)) ] || { rm -f $file; exit 1; }'
 ExecStartPre=-/usr/bin/timeout 60 /bin/sh -c 'until cx-lock list >/dev/null 2>&1; do sleep 1; done'
 Environment=PATH=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 ExecStart=/usr/bin/env ${command//\$/\$\$}
+ExecStartPost=+/bin/rm -f $file
 END
 }
 

@@ -17,6 +17,9 @@ setup_file() {
     for name in node-{1,2,3}; do
         echo "alerts: {actions: {send_alert: {type: log}, page_oncall: {type: webhook, url: '$HOOK'}}}" >"$MACHINES/$name/etc/caxton/policies/alerts.yaml"
     done
+    # Other units reload systemd during a boot. This does so while the unit that continues the run is starting.
+    install -D -m 644 /dev/stdin "$MACHINES/node-1/usr/lib/systemd/system/cx-resume.service.d/reload.conf" \
+        <<<$'[Service]\nExecStartPre=+systemctl daemon-reload'
 }
 
 # delay_search SECONDS: from its next start on.
