@@ -59,7 +59,8 @@ def describe_machine():
     model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     file_system = subprocess.check_output(["df", "--output=fstype", tempfile.gettempdir()], text=True).split()[-1]
-    return (f"Measured on {datetime.date.today()}: {len(os.sched_getaffinity(0))} cores "
+    version = subprocess.check_output([BUILD / "cx-node", "--version"], text=True).split()[-1]
+    return (f"Measured with {version} on {datetime.date.today()}: {len(os.sched_getaffinity(0))} cores "
             f"({model[1] if model else platform.machine()}), {memory_gib:.0f} GiB of memory, {file_system}, "
             f"{platform.freedesktop_os_release()['PRETTY_NAME']}, Linux {platform.release().split('-')[0]}.\n")
 
