@@ -163,7 +163,7 @@ ask_roamer() {
     assert_regex "$(ask_roamer new/node-2) $(ask_roamer old/node-3)" '^node-[13] node-[13]$'
     start_daemon held cx-runs tick --follow --config "$PWD/new/node-2/etc/config.yaml"
     wait_until 150 test -e new/node-2/data-services/chores.note.held
-    # From here on, a majority needs the host that waits. That grants no lease until both others have told it theirs.
+    # From here on, a majority needs the host that waits. It grants no lease until it has learnt those of both other hosts.
     wait_until 60 grep -rq leases_recalled new/node-2/log
     lose old/node-3
     start_daemon other cx-runs tick --follow --config "$PWD/old/node-1/etc/config.yaml"
