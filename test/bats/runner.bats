@@ -197,6 +197,24 @@ noting() {
     assert_line --partial "test/journeys/far.bats: it could not be run"
 }
 
+@test "a journey has passed also when its process id is used again before the last one ends" {
+    local own_ids=(unshare --pid --fork --mount-proc)
+    "${own_ids[@]}" sh -c 'echo 9 >/proc/sys/kernel/ns_last_pid' 2>/dev/null || skip "needs root, to choose a process id"
+    write_tests journeys/early '@test "early" { true; }'
+    write_tests journeys/late '@test "late" { true; }'
+    install -D /bin/false stubs/findmnt # the names of control groups have process ids, and are the whole host's
+    # The runner sleeps while it has no room. Its next child then gets the id of the journey that has ended.
+    install /dev/stdin stubs/sleep <<<'#!/bin/sh
+        journey=$(pgrep --oldest --parent "$PPID")
+        [ "$1" = 8 ] && [ "$journey" != $$ ] || exec /bin/sleep 0.1
+        while [ -e "/proc/$journey" ]; do /bin/sleep 0.1; done
+        echo $((journey - 1)) >/proc/sys/kernel/ns_last_pid'
+
+    run -0 apart "PATH=$PWD/stubs:$PATH" CX_TEST_JOBS=1 "${own_ids[@]}" scripts/test journeys
+
+    assert_line --regexp '^journeys +2 passed'
+}
+
 @test "journeys begin with the longest, and one that the table lacks counts as longer" {
     local name
     for name in brief long new; do write_tests "journeys/$name" "$(noting "$name")"; done
