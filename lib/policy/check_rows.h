@@ -244,7 +244,7 @@ CHECK(FILESYSTEM_MOUNTED, "filesystem_mounted", "node", .flags = CX_IS_HOST,
 
 CHECK(FAILED_UNITS, "failed_units", "node", .unit = "units", .flags = CX_IS_HOST,
       .meaning = "Warns of units and containers that fail, keep ending, have stopped or are not enabled, unless another check covers them.",
-      .command = "systemctl status --failed", .runs_on_host = true,
+      .command = "sudo systemctl status --failed", .runs_on_host = true,
       .alerts = {{"unit_failed", "warning", "", "10s", "a systemd unit, or the job of a timer, has failed"}})
 
 CHECK(MEMORY_KILLS, "memory_kills", "node", .unit = "kills", .flags = CX_IS_HOST,

@@ -294,7 +294,7 @@ groups:
         annotations:
           summary: "unit_failed on {{ $labels.node_id }}"
           description: "a systemd unit, or the job of a timer, has failed"
-          runbook: "systemctl status --failed"
+          runbook: "sudo systemctl status --failed"
       - alert: out_of_memory
         expr: "max by (job, node_id) ((cx_check_status{name=\"memory_kills\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         labels: {severity: warning, action: "send_alert"}

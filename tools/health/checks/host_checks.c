@@ -428,9 +428,9 @@ static void check_units(const host *subject)
             add_part(&result, unit, CX_HEALTH_WARNING, cx_format("%s has failed", unit));
     }
     if (result.health != CX_HEALTH_OK)
-        cx_buffer_add_text(&result.message, ": `systemctl status --failed` there shows why");
+        cx_buffer_add_text(&result.message, ": `sudo systemctl status --failed` there shows why");
     if (json_array_size(result.lines) > 1)
-        add_line(&result, NULL, "`systemctl status --failed` there shows why");
+        add_line(&result, NULL, "`sudo systemctl status --failed` there shows why");
     json_array_foreach (json_object_get(subject->facts, "crash_loops"), i, item) {
         const char *unit = json_string_value(item);
 

@@ -54,9 +54,10 @@ static const struct {
     {"host", "sudo systemctl restart cx-* cx-* cx-*"},
     {"host", "sudo systemctl start caxton-*"},
     {"host", "sudo systemctl start cx-*"},
+    {"host", "sudo systemctl status --failed"},
     {"host", "sudo systemctl unmask caxton-* caxton-*"},
     {"host", "sudo systemctl unmask cx-* cx-*"},
-    {"host", "systemctl status --failed"},
+    {"host", "systemctl status --failed"}, /* from a node of 0.6.0 or earlier */
 };
 
 static bool has_form(const char *text, const char *form)
