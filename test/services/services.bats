@@ -532,6 +532,25 @@ node-1: shop.service is failed (oom-kill); its last line: out of memory"
     assert_error not_found
 }
 
+@test "service-down: a name without an address is the cause, and a site without a check gets the command that watches it" {
+    local site
+    stand_in_remote
+    describe_service 1 websites <<<"checks: {blog: {http: 'http://blog.invalid/'}}"
+    start_members
+    wait_until 30 status_is critical websites.blog
+
+    run -1 --separate-stderr "$CX_ROOT/runbooks/service-down" blog.invalid --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
+    run -0 cat "$BATS_TEST_TMPDIR"/incidents/*.json
+    validate_schema incident
+    assert_json '[.cause, any(.follow_up[]; contains("getent hosts"))]' '["dns",true]'
+
+    for site in shop.test https://shop.test:8443/cart; do
+        run --separate-stderr "$CX_ROOT/runbooks/service-down" "$site"
+        assert_error not_found
+        assert_equal "$(tail -n 1 <<<"$stderr" | jq -r '.error.hint | sub(".*: "; "")')" "sudo caxton setup --watch-site shop.test"
+    done
+}
+
 @test "resume: waits for a worker that is between two of its runs" {
     stand_in_systemd
     describe_service 1 shop <<<'{unit: shop}'
