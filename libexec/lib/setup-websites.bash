@@ -9,6 +9,7 @@ source "${BASH_SOURCE[0]%/*}/websites.bash"
 declare draft is_asking living_nodes reply
 websites_file=services/websites.yaml
 checks_max=50 # of a description
+no_answer="gives no answer, or its certificate is not trusted; curl -I with that URL shows why"
 
 # visit URL: prints the status of the page at the end of its redirects; 000 without a trusted answer.
 visit() {
@@ -104,7 +105,7 @@ take_website() {
     [[ $url =~ ^https?://[A-Za-z0-9][^[:space:]@]*$ ]] || refuse invalid "expected one URL that begins with https:// or http://, without a password"
     status=200
     is_dry_run || status=$(visit "$url")
-    [[ $status != 000 ]] || refuse unavailable "$url gives no answer, or its certificate is not trusted; curl -I with that URL shows why"
+    [[ $status != 000 ]] || refuse unavailable "$url $no_answer"
     is_answer "$status" || refuse unavailable "$url answers $status"
     add_website "$status" "$url"
     tell "$url is watched."
@@ -112,7 +113,7 @@ take_website() {
 
 # tell_failure STATUS URL
 tell_failure() {
-    if [[ $1 == 000 ]]; then tell "$2 gives no answer, or its certificate is not trusted."; else tell "$2 answers $1."; fi
+    if [[ $1 == 000 ]]; then tell "$2 $no_answer."; else tell "$2 answers $1."; fi
 }
 
 confirm_watching() {
