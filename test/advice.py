@@ -32,6 +32,7 @@ LACKING = {
     "node store ": 78,  # a shared store
     "recover --kit FILE ": 66,  # a kit and an empty host: test/journeys/server-cluster.bats types this advice
     "service log shop": 66,  # the service
+    "setup --watch-site ": 66,  # a web server
 }
 
 

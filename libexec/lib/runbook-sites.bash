@@ -20,7 +20,7 @@ find_site_checks() {
 refuse_unwatched() {
     local host=${1#*://}
     give_up not_found "no check watches a service or a site with the name $1" \
-        "if it is a site, watch it, and run this again: sudo caxton setup --watch-site $(printf %q "${host%%[:/]*}")"
+        "caxton services --all lists the checks. To watch a site of nginx or Apache: sudo caxton setup --watch-site $(printf %q "${host%%[:/]*}")"
 }
 
 # ask_sites_now FILE: runs the checks of the sites in FILE, and puts their failures there. What the hosts publish may be a minute old.
@@ -87,10 +87,10 @@ diagnose_sites() {
         if [[ $symptom == *certificate\ @(ends\ in|has\ expired)* ]]; then
             jq -nc --arg node "$name" --arg site "$site" \
                 '{node_id: $node, $site, cause: "certificate", text: "its certificate ends, or has ended: renew it, as by sudo certbot renew, and reload its web server"}'
-        elif [[ $symptom == *"its name can't be resolved"* ]]; then
+        elif [[ $symptom == *"its name can't be resolved"* && $symptom != *" leads to "* ]]; then # after a redirect, the name is another one
             jq -nc --arg node "$name" --arg site "$site" '{node_id: $node, $site, cause: "dns",
                 text: "DNS gives no address for it, so the check has not reached its web server. Its record is gone, its domain has expired, or DNS fails on \($node)",
-                advice: ["ask DNS for it, and then for another name: getent hosts \($site | sub("[:/].*"; "") | @sh)"]}'
+                advice: ["if this finds other names, but not this one, see to its record or domain: getent hosts \($site | sub("[:/].*"; "") | @sh)"]}'
         else
             look_at_site "$name" "$site" "$symptom" </dev/null
         fi >"$scratch/site"
