@@ -5,12 +5,16 @@
 load common
 
 setup_file() {
-    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster NO_SEMAPHORES
     need faketime
+    NO_SEMAPHORES=$(mktemp /tmp/cx-test-preload-XXXXXX) # where every user reaches it
+    gcc -shared -fPIC -o "$NO_SEMAPHORES" "$CX_ROOT/test/compat/no_semaphores.c"
+    chmod a+r "$NO_SEMAPHORES"
     local-cluster up --nodes 3 --no-watch --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up" 3>&-
 }
 
 teardown_file() {
+    rm -f "${NO_SEMAPHORES-}"
     local-cluster down --purge >/dev/null
 }
 
@@ -32,10 +36,12 @@ teardown() {
     local-cluster up >/dev/null 3>&-
 }
 
-# at MINUTE NODE CMD…: on that node, whose clock shows two seconds after this minute of the test.
+# at MINUTE NODE CMD…: on that node, whose clock shows two seconds after this minute of the test. faketime(1) would remove its
+# shared memory when a tick ends, and a worker that is starting at that moment would crash.
 at() {
     local-cluster exec "$2" -- env FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 \
-        faketime -f "$(printf %+d $((first + $1 * 60 + 2 - EPOCHSECONDS)))" "${@:3}" 3>&-
+        LD_PRELOAD="$NO_SEMAPHORES:$(echo /usr/lib/*/faketime/libfaketime.so.1)" \
+        FAKETIME="$(printf %+d $((first + $1 * 60 + 2 - EPOCHSECONDS)))" "${@:3}" 3>&-
 }
 
 # tick MINUTE NODE…: all at the same time.
