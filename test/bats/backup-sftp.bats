@@ -96,7 +96,7 @@ follow_hint() {
 
 @test "sftp: connections that are cut in the middle cost no backup and no restore" {
     head -c 6000000 /dev/urandom >src/large
-    start_link 2 1000 7000 1500000 3000000
+    start_link 2 1000 7000 1500000 8000 3000000 # at 8000, a retry is removing what the cut before it has left
     save
     (($(grep -c cut link.log) >= 4))
     assert_equal "$(find "$files" -name '.cx-upload-*')" ""

@@ -275,15 +275,17 @@ static bool rename_file(struct server *server, cx_sftp *sftp, struct put_job *jo
            cx_sftp_expect(renamed, CX_SFTP_STATUS, "replace", job->path, err);
 }
 
-static void drop_temporary(cx_sftp *sftp, struct put_job *job)
+/* False: the connection is lost, and the job keeps the name for its next try. */
+static bool drop_temporary(cx_sftp *sftp, struct put_job *job, cx_err *err)
 {
-    cx_err ignored;
     BATCH(batch);
 
     if (job->temporary != NULL)
         cx_sftp_ask(&batch, CX_SFTP_REMOVE, "s", job->temporary);
-    if (cx_sftp_exchange(sftp, &batch, &ignored))
-        cx_free(&job->temporary);
+    if (!cx_sftp_exchange(sftp, &batch, err))
+        return false;
+    cx_free(&job->temporary);
+    return true;
 }
 
 /* Each try has a file of its own: the server may still be working for a connection that is lost. */
@@ -291,8 +293,10 @@ static bool put_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *er
 {
     struct put_job *job = arg;
     CX_AUTO(cx_free) char *folder = folder_of(job->path);
+    cx_err ignored;
 
-    drop_temporary(sftp, job);
+    if (!drop_temporary(sftp, job, err))
+        return false;
     /* Asks first, so that an account that can't delete leaves nothing behind. */
     if (job->how == CX_PUT_NEW && find_own_object(server, sftp, job, err))
         return true;
@@ -316,7 +320,7 @@ static bool put_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *er
             !folders_step(server, sftp, job->temporary, err))
             break;
     }
-    drop_temporary(sftp, job);
+    drop_temporary(sftp, job, &ignored);
     return false;
 }
 
