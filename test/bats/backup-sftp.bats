@@ -98,7 +98,7 @@ follow_hint() {
     head -c 6000000 /dev/urandom >src/large
     start_link 2 1000 7000 1500000 8000 3000000 # at 8000, a retry is removing what the cut before it has left
     save
-    (($(grep -c cut link.log) >= 4))
+    (($(grep -c cut link.log) >= 5))
     assert_equal "$(find "$files" -name '.cx-upload-*')" ""
     stop_daemon link
     start_link 0 7000 2000000
