@@ -19,7 +19,7 @@
 
 # ---- what
 
-VERSION := 0.7.0
+VERSION := 0.8.0
 TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
