@@ -57,7 +57,7 @@ assert_fits() {
     assert_fits
     assert_line "Agents and messages:"
     assert_line --regexp '^  backup kit +write'
-    refute_line --regexp '^  (release|certificate|backup restore) '
+    refute_line --regexp '^  (release|security gen-cert) '
 }
 
 @test "a usage error names the words that were typed" {
@@ -188,8 +188,8 @@ assert_fits() {
         [[ $(jq -r .error.hint <<<"$stderr") == *"$hint"* ]] || fail "$words: $stderr"
     done <<'END'
 cluster|'cluster' alone|leave, members, ping
-cluster upgrade|'cluster upgrade' alone|one of rollback, start, status
-cluster upgrade stort --to 2|cluster upgrade stort|did you mean 'cluster upgrade start'?
+cluster upgrade|'cluster upgrade' alone|one of rollback, status
+cluster upgrade stetus --json|cluster upgrade stetus|did you mean 'cluster upgrade status'?
 clustr members|clustr|did you mean 'cluster'?
 cluster membres --json|cluster membres|did you mean 'cluster members'?
 xyzzy plugh|xyzzy|caxton --all
@@ -197,7 +197,7 @@ deploy x.json|deploy|did you mean 'agents deploy'?
 watch https://example.org|watch|setup --yes --website URL
 backup usage|backup usage|backup list
 members|members|did you mean 'cluster members'?
-certifcate list|certifcate|did you mean 'certificate'?
+runs stop shop.import|runs stop|did you mean 'jobs stop'?
 cluster --json|'cluster' alone|members
 --versoin|no such command: --versoin|did you mean '--version'?
 END

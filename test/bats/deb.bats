@@ -211,10 +211,10 @@ completed() {
     completed caxton clus
     assert_output cluster
     completed caxton cluster upgrade ""
-    assert_output "rollback start status"
+    assert_output "rollback status"
     completed caxton cluster members --sta
     assert_output --status
-    completed caxton cluster upgrade start --canary-
+    completed caxton rolling-upgrade --canary-
     assert_output --canary-duration
     completed caxton server start --boot
     assert_output --bootstrap

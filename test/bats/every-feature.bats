@@ -264,7 +264,7 @@ is_silenced() {
 @test "rolling command: it stops before a host on which a job of the service still runs" {
     { describe_shop && echo "jobs: {import: {schedule: '@yearly', run: [$shop/bin/shop, import]}}"; } | edit services/shop
     touch shop/node-1/hold-import
-    start_daemon job env "CX_CONFIG=$PWD/old/node-1/etc/config.yaml" "CX_CERT_DIR=$PWD/old/operator" caxton runs start shop.import
+    start_daemon job env "CX_CONFIG=$PWD/old/node-1/etc/config.yaml" "CX_CERT_DIR=$PWD/old/operator" caxton jobs start shop.import
     wait_until 30 grep -q import shop/log
 
     run -1 caxton_on 1 rolling-run --service shop --nodes node-1 --drain-deadline 1s --yes -- true

@@ -215,7 +215,7 @@ END
     run -0 --separate-stderr caxton jobs --json
     assert_json '.jobs[] | [.paused, .next_at, .pause.reason]' '[true,null,"new tables"]'
 
-    at 3 3 caxton runs resume job
+    at 3 3 caxton jobs resume job
     at 4 1 cx-runs job job
     describe_job '* * * * *' true 'enabled: false'
     tick 5 1

@@ -158,7 +158,7 @@ def patch_and_roll_back(cluster, host):
 
 @operator(costs=120)
 def start_job(cluster, host):
-    cluster.run("sudo caxton runs start chores.export", host)
+    cluster.run("sudo caxton jobs start chores.export", host)
 
 
 @operator(costs=10, must_finish=True)

@@ -286,7 +286,7 @@ is_down_for_a_minute() { # NODE
 @test "a running job keeps a restart and maintenance mode from its host, until it has ended" {
     echo "jobs: {import: {schedule: '@yearly', run: [$shop/bin/shop, import]}}" >>"$(description_of node-1)"
     touch "$shop/node-1/hold-import"
-    start_daemon job caxton runs start shop.import
+    start_daemon job caxton jobs start shop.import
     wait_until 30 grep -q import "$shop/log"
 
     run -1 caxton maintenance mode enter --deadline 1s
