@@ -294,7 +294,7 @@ node_answers() { cx-node status; }
 }
 
 # bats test_tags=long
-@test "preflight: --max-skew is how far this clock may differ from a seed's" {
+@test "preflight: a clock that is ten minutes ahead of a seed's fails" {
     local clock='.checks[] | select(.name == "clock_skew") | .ok' seed
     make_certs
     write_config
@@ -304,6 +304,4 @@ node_answers() { cx-node status; }
     start_fake '{"GET /api/v1/node": {json: {node_id: "node-1", time: (now - 600 | todate)}}}'
     run --separate-stderr cx-join preflight --seed "$seed"
     assert_json "$clock" false
-    run --separate-stderr cx-join preflight --seed "$seed" --max-skew 20m
-    assert_json "$clock" true
 }

@@ -23,21 +23,19 @@
 
 enum {
     ASK_MS = 5000,
+    SKEW_MAX_MS = 5000,
     DISK_FREE_MIN_MIB = 512,
     DISK_FREE_MIN_PERCENT = 5,
 };
 
 struct preflight_options {
     cx_list seeds;
-    int64_t max_skew_ms;
     bool without_certificates;
 };
 
 static const cx_option options[] = {
     {"seed", CX_LIST(struct preflight_options, seeds), "HOST:PORT", NULL,
      "gossip address of a member; default: seeds of the configuration"},
-    {"max-skew", CX_DURATION(struct preflight_options, max_skew_ms), "DUR", "5s",
-     "how much the clocks of two hosts may differ"},
     {"without-certificates", CX_FLAG(struct preflight_options, without_certificates), NULL, NULL,
      "do not check certificates: the host will get them with a join token"},
     {0},
@@ -237,8 +235,7 @@ static void check_clock(struct preflight *preflight)
     if (measure_skew(preflight, &skew_ms, &peer)) {
         detail = cx_format("%.3f s %s %s's clock", (double)llabs(skew_ms) / 1000.0,
                            skew_ms < 0 ? "behind" : "ahead of", peer);
-        join_checks_add(preflight->document, "clock_skew",
-                        llabs(skew_ms) <= preflight->option->max_skew_ms, detail);
+        join_checks_add(preflight->document, "clock_skew", llabs(skew_ms) <= SKEW_MAX_MS, detail);
         return;
     }
     join_checks_add(preflight->document, "clock_skew", true,
