@@ -32,8 +32,8 @@ new_token() {
 
 # join TOKEN DIR [OPTION…]
 join() {
-    cx-join join --token "$1" --config "$2/config.yaml" --cert-dir "$2/certs" \
-        --data-dir "$2/data" "${@:3}"
+    cx-join join --token-file - --config "$2/config.yaml" --cert-dir "$2/certs" \
+        --data-dir "$2/data" "${@:3}" <<<"$1"
 }
 
 # post PATH JSON [CURL OPTION…]: the status on the last line

@@ -360,7 +360,7 @@ agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | jo
     assert_json .code revoked
     run -1 --separate-stderr cx-ca refresh --dir thief --url "$url"
     assert_json '.certificates[0].error.code' permission
-    cx-join join --token "$(token --node-id two)" --config new/config.yaml --cert-dir "$PWD/new/certs" --data-dir "$PWD/new/data"
+    cx-join join --token-file <(token --node-id two) --config new/config.yaml --cert-dir "$PWD/new/certs" --data-dir "$PWD/new/data"
 
     cx-ca authority retire
     cx-ca refresh --dir new/certs --url "$url"

@@ -19,16 +19,13 @@
 #include "reach.h"
 
 struct join_options {
-    const char *token, *token_file, *node_id;
+    const char *token_file, *node_id;
     struct place_options place;
 };
 
 static const cx_option options[] = {
-    {"token", CX_TEXT(struct join_options, token), "T", NULL,
-     "what caxton security token create printed; other users can see it in the list of processes, "
-     "so prefer --token-file"},
     {"token-file", CX_TEXT(struct join_options, token_file), "FILE", NULL,
-     "the token in a file, `-` for standard input"},
+     "a file with what caxton security token create printed, `-` for standard input"},
     {"node-id", CX_TEXT(struct join_options, node_id), "ID", NULL,
      "this node's name; default: the token's, which is then the only one allowed, else that of the "
      "configuration, else the host's"},
@@ -62,14 +59,12 @@ static bool take_token(const cx_config *config, const struct join_options *optio
 {
     CX_AUTO(cx_secret_free) cx_buffer file = {0};
 
-    if (!option->token == !option->token_file)
-        return cx_fail(err, CX_USAGE, "one of --token and --token-file is needed");
-    if (option->token_file) {
-        if (!cx_read_file(option->token_file, CX_TOKEN_TEXT_MAX, &file, err))
-            return false;
-        cx_buffer_add(&file, "", 1);
-    }
-    if (!cx_token_parse(option->token ? option->token : (const char *)file.data, token, err))
+    if (!option->token_file)
+        return cx_fail(err, CX_USAGE, "--token-file is needed");
+    if (!cx_read_file(option->token_file, CX_TOKEN_TEXT_MAX, &file, err))
+        return false;
+    cx_buffer_add(&file, "", 1);
+    if (!cx_token_parse((const char *)file.data, token, err))
         return false;
     if (token->node_id[0] == '\0')
         return choose_name(config, option->node_id, token, err);
