@@ -1005,23 +1005,3 @@ member() {
     start_daemon node-1 cx-node run --config "$BATS_TEST_TMPDIR/node-1/config.yaml"
     wait_until 20 sends 2
 }
-
-@test "compact: --rebuild-max and --min-free decide whether a file is touched" {
-    local data=$BATS_TEST_TMPDIR/data
-    local junk='CREATE TABLE junk (body); INSERT INTO junk SELECT randomblob(4000) FROM generate_series(1, 500); DROP TABLE junk'
-    mkdir "$data"
-    export CX_CONFIG=$BATS_TEST_TMPDIR/config.yaml
-    printf 'cluster: test\nnode_id: node-1\ndata_dir: %s\ncert_dir: %s/certs\n' "$data" "$data" >"$CX_CONFIG"
-    # Without auto_vacuum, only a rewrite gives the 2 MB back.
-    sqlite3 "$data/queues.db" "PRAGMA journal_mode = WAL; $junk" >"$BATS_TEST_TMPDIR/.sqlite"
-    run --separate-stderr cx-node compact --rebuild-max 1M
-    assert_json '.databases[0] | [.rebuilt, .too_large]' '[false,true]'
-    run -0 --separate-stderr cx-node compact --rebuild-max 3M
-    assert_json '.databases[0] | [.rebuilt, .too_large]' '[true,false]'
-
-    sqlite3 "$data/queues.db" "$junk"
-    run -0 --separate-stderr cx-node compact --min-free 3M
-    assert_json .changed false
-    run -0 --separate-stderr cx-node compact --min-free 1M
-    assert_json .changed true
-}

@@ -7,10 +7,9 @@
 #include "config/config.h"
 #include "db_compact.h"
 
-enum { FILES_MAX = 64 };
+enum { FILES_MAX = 64, REBUILD_MAX_BYTES = 32 * 1024 * 1024, FREE_MIN_BYTES = 256 * 1024 };
 
 struct compact_options {
-    int64_t rebuild_max_bytes, min_free_bytes;
     bool full;
 };
 
@@ -18,10 +17,6 @@ static const cx_option options[] = {
     {"full", CX_FLAG(struct compact_options, full), NULL, NULL,
      "rewrite large files too: for a node that is stopped or in maintenance, because writes must "
      "wait"},
-    {"rebuild-max", CX_SIZE(struct compact_options, rebuild_max_bytes), "SIZE", "32M",
-     "without --full, rewrite only files up to this size"},
-    {"min-free", CX_SIZE(struct compact_options, min_free_bytes), "SIZE", "256K",
-     "leave a file with less unused space as it is"},
     {0},
 };
 
@@ -66,9 +61,8 @@ static json_t *compact_one(const char *path, const cx_db_compact_options *how)
 static bool run_compact(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct compact_options *option = parsed;
-    cx_db_compact_options how = {.rebuild_max_bytes =
-                                     option->full ? INT64_MAX : option->rebuild_max_bytes,
-                                 .min_free_bytes = option->min_free_bytes,
+    cx_db_compact_options how = {.rebuild_max_bytes = option->full ? INT64_MAX : REBUILD_MAX_BYTES,
+                                 .min_free_bytes = FREE_MIN_BYTES,
                                  .dry_run = run->dry_run};
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_list_free) cx_list paths = {0};
@@ -108,7 +102,7 @@ const cx_command node_compact = {
         "Without files: registry.db, queues.db, leases.db, starts.db and health.db of data_dir, "
         "and the CA's ca.db when it is here. The daemons keep running: space is freed in small "
         "steps, and they can write in between. A file of an older version is rewritten once as a "
-        "whole, up to --rebuild-max; with --full whatever its size. Messages past their "
+        "whole, up to 32 MiB; with --full whatever its size. Messages past their "
         "retention are purged by the node itself, all the time; this gives back the room that "
         "they leave. A damaged file is named and left alone (exit status 1).",
     .options = options,
