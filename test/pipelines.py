@@ -138,7 +138,7 @@ def check_place(place, listed, is_thorough):
     needs = needs.format(shop=Path("shop").resolve(), backup=listed["backup"][2], key=listed["key"][2]).split()
     needs += ["--repo", "repo"] if "repo" in own and kind != "backup" and "--repo" not in needs else []
     needs += ["--identity", "identity.txt"] if "identity" in own else []
-    start = name.split() + ["--dry-run"] * command["changes"] + ["--settle=0s"] * ("settle" in own)
+    start = name.split() + ["--dry-run"] * command["changes"]
     located = [f"--{key}={value}" for key, value in KINDS[kind][3].items() if key in own]
 
     def line(value, more=()):

@@ -233,10 +233,11 @@ END
     run --separate-stderr cx-health cluster
     assert_success
 
-    answers "{\"GET /api/v1/cluster\": [{json: $(cluster)}, {json: $(cluster '.digest = "d2"')}]}"
+    # They differ at more looks than fit into the two seconds.
+    answers "{\"GET /api/v1/cluster\": [range(20) | {json: $(cluster)}, {json: $(cluster '.digest = "d2"')}]}"
     stop_daemon fake
     start_fake "$(<"$FAKE/answers.json")"
-    run --separate-stderr cx-health cluster --settle 0s
+    run --separate-stderr cx-health cluster
     assert_failure 1
     assert_equal "$(status_of gossip_convergence)" warning
 }

@@ -14,7 +14,7 @@
 #include "timer_checks.h"
 #include "unwatched_sites.h"
 
-enum { SETTLE_LOOK_MS = 200 };
+enum { SETTLE_MS = 2000, SETTLE_LOOK_MS = 200 };
 
 static int64_t left_ms(const health_session *session)
 {
@@ -267,12 +267,11 @@ static bool views_differ(const struct views *views)
     return false;
 }
 
-bool health_check_cluster(health_session *session, int64_t settle_ms, json_t **cluster,
-                          json_t *checks, cx_err *err)
+bool health_check_cluster(health_session *session, json_t **cluster, json_t *checks, cx_err *err)
 {
     CX_AUTO(views_free) struct views views = {0};
     CX_AUTO(cx_free) cx_health_node *told = NULL;
-    int64_t settled_ms = cx_now_ms() + settle_ms;
+    int64_t settled_ms = cx_now_ms() + SETTLE_MS;
     cx_err error = {0};
 
     for (;;) {

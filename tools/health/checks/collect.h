@@ -51,6 +51,6 @@ void health_members(const json_t *cluster, cx_api_nodes *nodes);
 
 /* Appends the checks of the cluster. *cluster is the membership (new reference), or NULL when
  * nobody told it; then the checks say why. News takes a moment to reach every member, so while
- * their views differ they are asked again until settle_ms is over. */
-CX_MUST_CHECK bool health_check_cluster(health_session *session, int64_t settle_ms,
-                                        json_t **cluster, json_t *checks, cx_err *err);
+ * their views differ they are asked again for up to two seconds. */
+CX_MUST_CHECK bool health_check_cluster(health_session *session, json_t **cluster, json_t *checks,
+                                        cx_err *err);

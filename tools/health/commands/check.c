@@ -30,7 +30,6 @@ struct check_options {
     bool full;
     bool nagios;
     bool prometheus;
-    int64_t settle_ms;
 };
 
 static const cx_option options[] = {
@@ -39,8 +38,6 @@ static const cx_option options[] = {
      "thresholds from this file instead of policies/health.yaml"},
     {"alerts", CX_TEXT(struct check_options, alerts), "FILE", NULL,
      "warnings from this file instead of policies/alerts.yaml"},
-    {"settle", CX_DURATION(struct check_options, settle_ms), "DUR", "2s",
-     "members may differ in their view of the cluster for this long"},
     {"full", CX_FLAG(struct check_options, full), NULL, NULL,
      "a table of every check, also into a pipe"},
     {"nagios", CX_FLAG(struct check_options, nagios), NULL, NULL,
@@ -174,9 +171,9 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
     return true;
 }
 
-static bool check_cluster(struct session *session, int64_t settle_ms, cx_err *err)
+static bool check_cluster(struct session *session, cx_err *err)
 {
-    return health_check_cluster(&session->ask, settle_ms, &session->cluster, session->checks, err);
+    return health_check_cluster(&session->ask, &session->cluster, session->checks, err);
 }
 
 /* Tells whether the node reports no copy of the service, and the settings give it only to other hosts. Nodes may have
@@ -373,12 +370,12 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
                                     .policy = &session->policy,
                                     .deadline_ms = cx_now_ms() + cx_timeout_for(run, CALL_MS)};
     if (!parts.node && !parts.agents && !parts.certs && !parts.services)
-        return check_cluster(session, option->settle_ms, err);
+        return check_cluster(session, err);
     if (parts.cluster) {
         /* A node that hangs uses up the time of the cluster's checks. So the checks of the nodes get a time of their own. */
         if (run->timeout_ms > 0)
             session->ask.deadline_ms -= cx_timeout_or(run, CALL_MS) / 2;
-        if (!check_cluster(session, option->settle_ms, err))
+        if (!check_cluster(session, err))
             return false;
         cx_health_check_watchers(session->cluster, session->checks);
         session->ask.deadline_ms = cx_now_ms() + cx_timeout_for(run, CALL_MS);

@@ -11,7 +11,6 @@
 enum {
     ASKERS = 4, /* rounds at the same time: one that hangs does not delay the others */
     JOBS_MAX = 256,
-    SETTLE_MS = 2000,
     /* Handshakes are most of the cost of a round. Between rarer rounds, the node would close the connection. */
     KEEP_CONNECTIONS_MS = 10000,
 };
@@ -236,7 +235,7 @@ static bool ask(struct round_job *job, cx_err *err)
     if (round->group != WATCH_CLUSTER)
         return ask_nodes(job, &session, err);
     job->found.checks = json_array();
-    return health_check_cluster(&session, SETTLE_MS, &job->found.cluster, job->found.checks, err);
+    return health_check_cluster(&session, &job->found.cluster, job->found.checks, err);
 }
 
 static void round_work(void *data)
