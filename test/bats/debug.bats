@@ -35,8 +35,6 @@ way() {
     assert_equal "$(way)" 'node-3 forwarded, node-1 accepted, node-1 delivered, node-1 done'
     assert_json .state 'done'
     assert_json '[.conversation[] | [.message_id, .receiver, .node_id]]' '[["m.fwd","counter","node-2"]]'
-    run --separate-stderr cx-debug trace m --no-conversation
-    assert_json '[.state, (.conversation | length)]' '["done",0]'
     run --separate-stderr cx-debug trace m.fwd
     validate_schema cx-debug-trace
     assert_equal "$(way)" \
@@ -232,16 +230,6 @@ END
     ! grep -vE '^busy;\[(running|waiting|blocked|stopped)\];[^;]+(;.+)? [0-9]+$' <<<"$output" ||
         fail "not folded"
     grep -q 'sleep' <<<"$output"
-}
-
-# bats test_tags=night
-@test "profile: --rate limits the samples a second" {
-    start_nodes 1
-    deploy_busy
-    run --separate-stderr cx-debug profile busy --duration 1s --no-perf --rate 3
-    assert_json '.rate_hz == 3 and .samples >= 1 and .samples <= 10' true
-    run --separate-stderr cx-debug profile busy --rate 0
-    assert_error usage
 }
 
 @test "profile: the program's own stacks come from perf; without it that is said" {

@@ -17,7 +17,6 @@
 
 enum {
     DURATION_MAX_MS = 10 * 60 * 1000,
-    RATE_MAX = 997,
     PERF_GRACE_MS = 10000, /* to start and to write its file */
     PERF_SCRIPT_MS = 120000,
     PERF_OUTPUT_MAX = 64 * 1024 * 1024,
@@ -29,7 +28,7 @@ enum {
 
 struct profile_options {
     const char *node;
-    int64_t duration_ms, rate_hz, worker;
+    int64_t duration_ms, worker;
     bool folded, no_perf;
 };
 
@@ -39,7 +38,6 @@ static const cx_option options[] = {
     {"worker", CX_INT(struct profile_options, worker), "N", "1",
      "of an agent with several workers: the Nth of its pids"},
     {"duration", CX_DURATION(struct profile_options, duration_ms), "DUR", "10s", "at most 10m"},
-    {"rate", CX_INT(struct profile_options, rate_hz), "HZ", "99", "samples a second, at most 997"},
     {"folded", CX_FLAG(struct profile_options, folded), NULL, NULL,
      "print folded stacks, for flamegraph.pl"},
     {"no-perf", CX_FLAG(struct profile_options, no_perf), NULL, NULL,
@@ -211,7 +209,7 @@ static bool run_perf(const struct profile_options *option, pid_t pid, const char
                      const char *root, user_stacks *stacks, cx_err *err)
 {
     CX_AUTO(cx_free) char *pids = process_list(pid);
-    CX_AUTO(cx_free) char *rate = cx_format("%lld", (long long)option->rate_hz);
+    CX_AUTO(cx_free) char *rate = cx_format("%d", DEBUG_SAMPLES_HZ);
     CX_AUTO(cx_free) char *seconds = cx_format("%.3f", (double)option->duration_ms / 1000);
     CX_AUTO(cx_free) char *size = cx_format("--max-size=%dM", PERF_DATA_MAX_MIB);
     /* Debian's programs keep no frame pointers: the stacks are taken and unwound afterwards. */
@@ -377,9 +375,8 @@ static json_t *all_counts(const debug_sampler *sampler, const user_stacks *stack
     return counts;
 }
 
-static json_t *document_of(const subject *about, const struct profile_options *option,
-                           const debug_sampler *sampler, const user_stacks *stacks,
-                           json_t *memory_json)
+static json_t *document_of(const subject *about, const debug_sampler *sampler,
+                           const user_stacks *stacks, json_t *memory_json)
 {
     double user = 0, system = 0, seconds = debug_sampler_seconds(sampler);
     json_t *threads = threads_json(sampler, &user, &system);
@@ -388,7 +385,7 @@ static json_t *document_of(const subject *about, const struct profile_options *o
     return json_pack(
         "{s:s, s:s, s:i, s:o, s:I, s:I, s:b, s:{s:o, s:o, s:o}, s:O, s:o, s:o, s:o}", "agent",
         about->agent, "node_id", about->node_id, "pid", (int)about->pid, "duration_seconds",
-        cx_json_figure(seconds), "rate_hz", (json_int_t)option->rate_hz, "samples",
+        cx_json_figure(seconds), "rate_hz", (json_int_t)DEBUG_SAMPLES_HZ, "samples",
         (json_int_t)debug_sampler_samples(sampler), "ended", debug_sampler_gone(sampler), "cpu",
         "percent", cx_json_figure(seconds > 0 ? 100 * (user + system) / seconds : 0),
         "user_seconds", cx_json_figure(user), "system_seconds", cx_json_figure(system), "memory",
@@ -421,8 +418,6 @@ static bool check_options(const struct profile_options *option, cx_err *err)
 {
     if (option->duration_ms < 100 || option->duration_ms > DURATION_MAX_MS)
         return cx_fail(err, CX_USAGE, "--duration: 100ms to 10m");
-    if (option->rate_hz < 1 || option->rate_hz > RATE_MAX)
-        return cx_fail(err, CX_USAGE, "--rate: 1 to %d", RATE_MAX);
     return true;
 }
 
@@ -442,8 +437,7 @@ static bool profile_agent(cx_run *run, const void *parsed, cx_err *err)
         return false;
     root = cx_format("%s;[running]", about.agent);
     memory_json = read_memory(about.pid);
-    if (!debug_sampler_start(about.pid, about.agent, option->duration_ms, option->rate_hz, &sampler,
-                             err) ||
+    if (!debug_sampler_start(about.pid, about.agent, option->duration_ms, &sampler, err) ||
         !take_user_stacks(option, about.pid, root, &stacks, err))
         return false;
     debug_sampler_join(sampler);
@@ -452,7 +446,7 @@ static bool profile_agent(cx_run *run, const void *parsed, cx_err *err)
     if (debug_sampler_samples(sampler) == 0)
         return cx_fail(err, CX_UNAVAILABLE, "agent %s: process %d ended before it was seen",
                        about.agent, (int)about.pid);
-    document = document_of(&about, option, sampler, &stacks, memory_json);
+    document = document_of(&about, sampler, &stacks, memory_json);
     return print_profile(run, option, document, sampler, &stacks, about.agent, err);
 }
 

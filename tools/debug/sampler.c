@@ -18,7 +18,7 @@ enum { PROC_FILE_MAX = 64 * 1024 };
 struct debug_sampler {
     pid_t root_pid;
     char *root;
-    int64_t duration_ms, period_us;
+    int64_t duration_ms;
     pthread_t thread;
     bool started, joined;
     debug_thread threads[DEBUG_THREADS_MAX];
@@ -208,7 +208,7 @@ static void *run_sampler(void *arg)
             break;
         }
         sampler->samples++;
-        next_us += sampler->period_us;
+        next_us += 1000000 / DEBUG_SAMPLES_HZ;
         if (next_us < cx_now_us()) /* too many threads for the rate: go on from here */
             next_us = cx_now_us();
         wait_until_us(next_us);
@@ -219,15 +219,14 @@ static void *run_sampler(void *arg)
 
 /* ---- public */
 
-bool debug_sampler_start(pid_t pid, const char *root, int64_t duration_ms, int64_t rate_hz,
-                         debug_sampler **sampler, cx_err *err)
+bool debug_sampler_start(pid_t pid, const char *root, int64_t duration_ms, debug_sampler **sampler,
+                         cx_err *err)
 {
     CX_AUTO(debug_sampler_close) debug_sampler *new_sampler = cx_alloc(1, sizeof *new_sampler);
 
     new_sampler->root_pid = pid;
     new_sampler->root = cx_strdup(root);
     new_sampler->duration_ms = duration_ms;
-    new_sampler->period_us = 1000000 / rate_hz;
     new_sampler->counts = json_object();
     errno = pthread_create(&new_sampler->thread, NULL, run_sampler, new_sampler);
     if (errno != 0)

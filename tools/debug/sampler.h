@@ -10,6 +10,7 @@
 #include "base/json.h"
 
 enum {
+    DEBUG_SAMPLES_HZ = 99,
     DEBUG_RESCAN_MS = 250,
     DEBUG_PROCESSES_MAX = 256,
     DEBUG_THREADS_MAX = 1024,
@@ -26,7 +27,7 @@ typedef struct debug_sampler debug_sampler;
 
 /* stacks are counted below `root`, as root;[waiting];COMM;frames. */
 CX_MUST_CHECK bool debug_sampler_start(pid_t pid, const char *root, int64_t duration_ms,
-                                       int64_t rate_hz, debug_sampler **sampler, cx_err *err);
+                                       debug_sampler **sampler, cx_err *err);
 /* Waits for its end. */
 void debug_sampler_join(debug_sampler *sampler);
 void debug_sampler_close(debug_sampler **owner); /* joins, too */

@@ -9,14 +9,11 @@ enum { CONVERSATION_MAX = 500 };
 
 struct trace_options {
     const char *node;
-    bool no_conversation;
 };
 
 static const cx_option options[] = {
     {"node", CX_TEXT(struct trace_options, node), "NODE_ID|ADDR", NULL,
      "ask only this node; default: all alive members"},
-    {"no-conversation", CX_FLAG(struct trace_options, no_conversation), NULL, NULL,
-     "only the message itself"},
     {0},
 };
 
@@ -134,11 +131,9 @@ static bool trace_message(cx_run *run, const void *parsed, cx_err *err)
         !ask_copies(&scope, run->args[0], copies, errors, err))
         return false;
     trace = debug_journey(copies);
-    if (!option->no_conversation) {
-        if (!ask_conversation(&scope, trace, &conversation, err))
-            return false;
-        json_object_set(trace, "conversation", conversation);
-    }
+    if (!ask_conversation(&scope, trace, &conversation, err))
+        return false;
+    json_object_set(trace, "conversation", conversation);
     json_object_set(trace, "absent", scope.absent);
     if (json_array_size(errors) > 0) {
         json_object_set(trace, "errors", errors);
