@@ -36,7 +36,7 @@ static bool read_names_key(const cx_run *run, cx_naming *names)
     cx_naming naming;
     cx_err ignored;
     const bool is_read = cx_minisign_read_secret(path, &sign_key, &ignored) &&
-                         cx_naming_open(NULL, folder, sign_key, &naming, names, &ignored);
+                         cx_naming_open(folder, sign_key, &naming, names, &ignored);
 
     sodium_memzero(&naming, sizeof naming);
     return is_read;

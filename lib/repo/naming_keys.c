@@ -37,16 +37,16 @@ void cx_naming_of_sign_key(const cx_minisign_secret *sign_key, cx_naming *naming
     cx_sha256(cx_bytes_of(signature), naming->key);
 }
 
-bool cx_naming_open(const char *file, const char *folder, const cx_minisign_secret *sign_key,
-                    cx_naming *naming, cx_naming *names, cx_err *err)
+bool cx_naming_open(const char *folder, const cx_minisign_secret *sign_key, cx_naming *naming,
+                    cx_naming *names, cx_err *err)
 {
     CX_AUTO(cx_free) char *naming_path = cx_path_join(folder, cx_naming_file);
     CX_AUTO(cx_free) char *names_path = cx_path_join(folder, cx_names_file);
 
-    if (file == NULL && !cx_exists(naming_path))
+    if (!cx_exists(naming_path))
         cx_naming_of_sign_key(sign_key, naming);
-    else if (!read_naming_key(file != NULL ? file : naming_path, naming, err))
+    else if (!read_naming_key(naming_path, naming, err))
         return false;
     *names = *naming;
-    return file != NULL || !cx_exists(names_path) || read_naming_key(names_path, names, err);
+    return !cx_exists(names_path) || read_naming_key(names_path, names, err);
 }

@@ -8,8 +8,7 @@ extern const char cx_naming_file[], cx_names_file[];
 
 /* Derives the naming key of a host that has no file for it. */
 void cx_naming_of_sign_key(const cx_minisign_secret *sign_key, cx_naming *naming);
-/* Reads the keys from `file`, or if that is NULL from the directory of keys. `naming` is for pieces. `names` is for the names and
- * paths of backups; it differs only where root has taken the keys over from the node's user. */
-CX_MUST_CHECK bool cx_naming_open(const char *file, const char *folder,
-                                  const cx_minisign_secret *sign_key, cx_naming *naming,
-                                  cx_naming *names, cx_err *err);
+/* Reads the keys from the directory of keys. `naming` is for pieces. `names` is for the names and paths of backups; it
+ * differs only where root has taken the keys over from the node's user. */
+CX_MUST_CHECK bool cx_naming_open(const char *folder, const cx_minisign_secret *sign_key,
+                                  cx_naming *naming, cx_naming *names, cx_err *err);

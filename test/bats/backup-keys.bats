@@ -82,17 +82,13 @@ type_kit() {
 }
 
 # bats test_tags=long
-@test "create: --naming-key names the segments, wherever the key is kept" {
+@test "create: naming.key names the segments" {
     save
-    mv etc/backup/naming.key elsewhere.key
-    run -0 cx-backup create --quiet --path src --repo "$repo" --type full --naming-key elsewhere.key
+    run -0 cx-backup create --quiet --path src --repo "$repo" --type full
     assert_json .new_segments 0
-    (umask 077 && openssl rand -hex 32 >other.key)
-    run -0 cx-backup create --quiet --path src --repo "$repo" --type full --naming-key other.key
+    openssl rand -hex 32 >etc/backup/naming.key
+    run -0 cx-backup create --quiet --path src --repo "$repo" --type full
     assert_json '.new_segments > 0' true
-    run --separate-stderr cx-backup create --path src --repo "$repo" --naming-key missing.key
-    assert_error not_found
-    [[ $stderr == *missing.key* ]]
 }
 
 @test "without a backup.yaml, backups go only to a directory that the user has made, and nothing pretends to have worked" {

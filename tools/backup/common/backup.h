@@ -115,19 +115,15 @@ typedef struct backup_keys {
 typedef struct backup_key_options {
     const char *recipients_file;
     const char *sign_key;
-    const char *naming_key;
 } backup_key_options;
 
-#define BACKUP_KEY_OPTIONS(type, field)                                                          \
-    {"recipients-file", CX_TEXT(type, field.recipients_file), "FILE", NULL,                      \
-     "who can open the backup: age recipients; default: recipients.txt of the node's "           \
-     "keys, and the cluster's recovery kit"},                                                    \
-        {"sign-key", CX_TEXT(type, field.sign_key), "FILE", NULL,                                \
-         "minisign secret key; default: sign.key of the node's keys"},                           \
-    {                                                                                            \
-        "naming-key", CX_TEXT(type, field.naming_key), "FILE", NULL,                             \
-            "key for the names of stored pieces; default: naming.key beside the sign key, else " \
-            "made from it"                                                                       \
+#define BACKUP_KEY_OPTIONS(type, field)                                                \
+    {"recipients-file", CX_TEXT(type, field.recipients_file), "FILE", NULL,            \
+     "who can open the backup: age recipients; default: recipients.txt of the node's " \
+     "keys, and the cluster's recovery kit"},                                          \
+    {                                                                                  \
+        "sign-key", CX_TEXT(type, field.sign_key), "FILE", NULL,                       \
+            "minisign secret key; default: sign.key of the node's keys"                \
     }
 
 CX_MUST_CHECK bool backup_open_keys(const cx_run *run, const backup_key_options *options,

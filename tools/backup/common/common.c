@@ -316,8 +316,7 @@ bool backup_open_keys(const cx_run *run, const backup_key_options *options, back
 
     CX_AUTO(cx_free) char *folder = backup_sibling_path(sign, "");
 
-    return cx_naming_open(options->naming_key, folder, keys->sign_key, &keys->naming, &keys->names,
-                          err);
+    return cx_naming_open(folder, keys->sign_key, &keys->naming, &keys->names, err);
 }
 
 void backup_close_keys(backup_keys *keys)
