@@ -229,7 +229,7 @@ message_is() {
 }
 
 @test "performance-degradation: an agent that hangs, and the queue behind it: restarted, drained, nothing lost" {
-    local quick=(--latency 60s --slow-threshold 1s --queue-limit 4 --drain-timeout 30s)
+    local quick=(--latency 60s --slow-threshold 1s --queue-limit 4)
     odd hangs node-2
     jq -nc 'range(9) | {message_id: "hang-\(.)", receiver: "hangs", content: {hang: (if . == 0 then 1 else 0 end)}}' |
         cx-queue send - --node node-2 >/dev/null
