@@ -103,23 +103,14 @@ find_problems() {
     problems=$(list_problems "$@" | jq -c .problems)
 }
 
-keep_check_table() {
-    [[ -e $scratch/check-table ]] || cx-config health-checks --json >"$scratch/check-table" 2>/dev/null || true
-}
-
 # read_health: writes the health checks of the whole cluster to $scratch/health. If cx-health fails, that is the only check
 # in the file.
 read_health() {
     local status=0
-    keep_check_table
     cx-health all --all --json >"$scratch/health" 2>/dev/null || status=$?
     if ((status > 1)) || [[ ! -s $scratch/health ]]; then
         jq -nc --arg message "cx-health all: exit status $status" \
             '{checks: [{name: "health", status: "unknown", message: $message}]}' >"$scratch/health"
-    elif ! grep -q '"upkeep"' "$scratch/health" && [[ -s $scratch/check-table ]]; then
-        # The run has put this host back to release 0.3.0, whose results lack these flags.
-        jq -cs 'INDEX(.[0].checks[]; .name) as $rows | .[1] | .checks[] |= ($rows[.name] | {load, capacity, upkeep}) + .' \
-            "$scratch/check-table" "$scratch/health" >"$scratch/health.new" && mv "$scratch/health.new" "$scratch/health"
     fi
 }
 

@@ -79,8 +79,8 @@ reach_and_check() {
     fi
     reach_node "$@" >"$held" || status=$?
     [[ ! -s $held ]] || cx-config answer -- "${schema[@]}" <"$held" 2>"$held.err" || verdict=$?
-    # 66: no schema has that name. 64: a rollback has just put an earlier cx-config on this host.
-    if [[ $verdict == @(0|64|66) ]]; then
+    # 66: no schema has that name.
+    if [[ $verdict == @(0|66) ]]; then
         print_file "$held"
     elif ((status <= 1)); then
         note_reason "$held.err" "$verdict" cx-config

@@ -9,8 +9,6 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 installs_cx() { [[ $parts == node && ${option[upgrade_command]} == auto ]]; }
 
 load_node_run() {
-    # shellcheck disable=SC2016 # the default in the runs of 0.3.0 and earlier
-    [[ ${option[upgrade_command]} != 'on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart' ]] || option[upgrade_command]=auto
     # One of two hosts is no majority, but the run's lock outlasts a restart of the daemons.
     ! installs_cx || ((${#order[@]} != 2)) || drain_options=(--force)
     # The run replaces this host's package, and with it the files that the loaded functions read.
@@ -18,7 +16,6 @@ load_node_run() {
     mkdir -p "$scratch/scripts/packages"
     cp -R "$lib" "$lib/../common.sh" "$scratch/scripts"
     lib=$scratch/scripts/lib
-    keep_check_table
 }
 
 # host_step NODE STEP TO FROM [ARGUMENT]: runs a step of upgrade-host there. A rollback waits for a node that has crashed.
@@ -100,7 +97,7 @@ fetch_node_versions() {
 }
 
 # back_up_node NODE: prints false if it is not set up for backups, else true.
-# One verified copy that lacks no file is enough; other destinations may fail. The host may run an earlier
+# One verified copy that lacks no file is enough; other destinations may fail. The host may run the previous
 # release, so it gets the functions that it needs. A user who can't see the keys must fail, and not be told that there are none.
 back_up_node() {
     local status=0 document
@@ -133,9 +130,8 @@ install_node_version() { # NODE TO FROM NAME
         run_command "$1" "$4" "${option[upgrade_command]}" CX_REMOTE_TIMEOUT="${CX_REMOTE_TIMEOUT:-300}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
         return
     fi
-    [[ $phase != rollback ]] || silence_restart "$1" # the cx-health of 0.3.0, which this host may get, can't
     install_on_host "$@"
-    [[ $phase == rollback ]] || silence_restart "$1"
+    silence_restart "$1"
     [[ $phase != canary_deployment ]] || watch=($(($(seconds_of "${option[canary_duration]}") + start_timeout + health_timeout)))
     host_step "$1" restart "$2" "$3" "${watch[@]}" >/dev/null
 }

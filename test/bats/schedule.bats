@@ -75,19 +75,6 @@ END
     assert_equal "$(<"$units/cx-backup.timer")" '[Timer]'
 }
 
-@test "the drop-in for a way back to 0.3.0 stays while the package goes back, and goes with that release's unit" {
-    local file=$units/cx-backup.service.d/downgraded.conf
-    schedule --systemd --output "$units" >"$BATS_TEST_TMPDIR/out"
-    install -D /dev/null "$file"
-    schedule --systemd --output "$units" >"$BATS_TEST_TMPDIR/out"
-    [[ -e $file ]]
-    sed -i 's/^User=.*/User=of-that-release/' "$units/cx-backup.service"
-    schedule --systemd --output "$units" --dry-run >"$BATS_TEST_TMPDIR/out"
-    [[ -e $file ]]
-    schedule --systemd --output "$units" >"$BATS_TEST_TMPDIR/out"
-    [[ ! -e $file ]]
-}
-
 @test "cron: one line a job, without locks around it; again nothing changes" {
     run --separate-stderr schedule --cron --output "$units" --user nobody
     assert_success

@@ -168,20 +168,3 @@ has_backed_up_as_root() {
     assert_no_failed_unit node-4
     power_off node-4
 }
-
-@test "upgrade of backups: a host that goes back to 0.3.0 still backs up, and the next upgrade removes the drop-in for that" {
-    local drop_in=$MACHINES/node-5/etc/systemd/system/cx-backup.service.d/downgraded.conf
-    new_machines node-5
-    as_user node-5 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
-    wait_until 60 on node-5 systemctl is-active --quiet cx-backup.timer
-    run_timers node-5 cx-backup
-
-    install_package_of "$(release_commit 0.3.0)" node-5
-    on node-5 systemctl restart caxton
-    [[ -e $drop_in ]]
-    run_timers node-5 cx-backup
-
-    follow node-5 doc/upgrading.md "By hand" >&2
-    wait_until 60 test ! -e "$drop_in"
-    run_timers node-5 cx-backup
-}

@@ -56,10 +56,12 @@ def read_closed_ports(module: Any, path: Path) -> dict[str, Any]:
     return {"has_closed_ports": True, "ca_url": stdout.strip()}
 
 
-def has_ca(module: Any, ca_dir: Path, can_ask: bool) -> bool:
-    """Releases up to 0.3.0 don't know the question, and say nothing on stdout. The roles look again after the upgrade."""
-    stdout = module.run_command(["cx-config", "has-ca", "--json", "--config", module.params["config"]], expand_user_and_vars=False)[1] if can_ask else ""
-    return bool(json.loads(stdout)["has_ca"]) if stdout else (ca_dir / "ca.key").exists()
+def has_ca(module: Any) -> bool:
+    """The answer no has the exit status 1."""
+    status, _, stderr = module.run_command(["cx-config", "has-ca", "--json", "--config", module.params["config"]], expand_user_and_vars=False)
+    if status not in (0, 1):
+        module.fail_json(msg=f"cx-config has-ca: {stderr.strip()}")
+    return bool(status == 0)
 
 
 def look_at_cluster(module: Any) -> dict[str, Any]:
@@ -84,7 +86,7 @@ def look(module: Any) -> dict[str, Any]:
     host = {
         "is_installed": is_installed,
         "is_node": path.exists() and certificate.exists(),
-        "has_ca": has_ca(module, Path(config["ca_dir"]), is_installed and path.exists()),
+        "has_ca": has_ca(module) if is_installed and path.exists() else Path(config["ca_dir"], "ca.key").exists(),
         "authorities": [hashlib.sha256(base64.b64decode(text)).hexdigest() for text in authorities],
         "follows_settings": Path(f"{config['data_dir']}-settings/trust/ca.crt").exists(),
         "listed": read_listed(path.parent / "ansible-nodes"),
@@ -95,9 +97,7 @@ def look(module: Any) -> dict[str, Any]:
         **{key: config.get(key) or "" for key in ("cluster", "node_id", "ca_url", "advertise_addr", "data_dir", "log_dir", "run_dir")},
     }
     if is_installed and host["is_node"]:
-        status = ask(module, "cx-node", "status", "--timeout=5s", may_fail=True)
-        host["is_running"] = status is not None
-        host["predates_settings"] = status is not None and "settings" not in status
+        host["is_running"] = ask(module, "cx-node", "status", "--timeout=5s", may_fail=True) is not None
         host["serial"] = ask(module, "cx-ca", "show", str(certificate))["items"][0]["serial"]
         if host["has_ca"]:
             host.update({**look_at_cluster(module), **read_closed_ports(module, path)})

@@ -11,5 +11,5 @@ cx_install_package: ""
 cx_install_repository: ""
 # Its public key, on the controller.
 cx_install_repository_key: cx.asc
-# The release that such a host installs, such as 0.4.0. Empty: the newest.
+# The release that such a host installs, such as 1.2.3. Empty: the newest.
 cx_install_version: ""

@@ -1,19 +1,11 @@
 ---
-- name: Take over a node that was made without the settings
-  when: cx_host.is_node and inventory_hostname not in cx_plan.join and cx_follow_settings | bool and not cx_common_is_planned
-  block:
-    - name: Follow the settings
-      cx_command:
-        argv: [cx-config, opt-in, "--fingerprint={{ cx_plan.ca_fingerprint }}"]
-        config: "{{ cx_config }}"
-      when: not cx_host.follows_settings
-
-    - name: Restart daemons that are older than the settings
-      ansible.builtin.systemd:
-        name: caxton.service
-        state: restarted
-      throttle: 1
-      when: cx_host.predates_settings | default(false) and cx_services == 'systemd'
+- name: Let a node that was made without the settings follow them
+  cx_command:
+    argv: [cx-config, opt-in, "--fingerprint={{ cx_plan.ca_fingerprint }}"]
+    config: "{{ cx_config }}"
+  when:
+    - cx_host.is_node and inventory_hostname not in cx_plan.join and not cx_host.follows_settings
+    - cx_follow_settings | bool and not cx_common_is_planned
 
 # A change restarts the node, so one host goes at a time. Nodes that are stopped start together: they wait for each other.
 - name: Keep the node as the inventory says
