@@ -1,22 +1,20 @@
 #include "base/watchdog.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/proc.h"
-#include "base/text.h"
 
 enum { FEEDS_PER_LIMIT = 10, INTERVAL_MAX_MS = 60 * 1000 };
 
-/* Returns 0 unless the variable is a number from 1 to max. */
+/* Returns 0 unless the variable is a positive number below max. One that overflows reads as INT64_MAX. */
 static int64_t read_number(const char *variable, int64_t max)
 {
     const char *text = getenv(variable);
     char *end = NULL;
     int64_t number = text != NULL ? strtoll(text, &end, 10) : 0;
 
-    return number > 0 && number <= max && *end == '\0' ? number : 0;
+    return number > 0 && number < max && *end == '\0' ? number : 0;
 }
 
 cx_watchdog cx_watchdog_start(void)
@@ -24,15 +22,11 @@ cx_watchdog cx_watchdog_start(void)
     int64_t pid = read_number("WATCHDOG_PID", INT32_MAX);
     int64_t limit_ms = read_number("WATCHDOG_USEC", INT64_MAX) / 1000;
 
-    if (limit_ms == 0)
-        limit_ms = read_number("CX_WATCHDOG_SECONDS", INT32_MAX) * 1000;
     if (limit_ms < FEEDS_PER_LIMIT || (pid != 0 && pid != getpid()))
         return (cx_watchdog){.interval_ms = -1};
 
-    CX_AUTO(cx_free) char *state = cx_format("WATCHDOG_USEC=%" PRId64, limit_ms * 1000);
     int64_t interval_ms = limit_ms / FEEDS_PER_LIMIT;
 
-    cx_proc_notify(state);
     return (cx_watchdog){.interval_ms =
                              interval_ms < INTERVAL_MAX_MS ? (int)interval_ms : INTERVAL_MAX_MS};
 }

@@ -1,8 +1,7 @@
 /* systemd's watchdog, which restarts a daemon whose loop stands still.
  *
- * The units have no WatchdogSec: the programs of 0.3.0 run under the same units, and would be killed again and again. They set
- * $CX_WATCHDOG_SECONDS, and the daemon turns the watchdog on when its loop begins. An admin's WatchdogSec wins. systemd hears
- * only a unit's main process, so a child can neither turn it on nor feed it. */
+ * The unit's WatchdogSec sets the limit, which counts from the moment that the daemon is ready until it stops. systemd hears only
+ * a unit's main process, so a child can't feed it. */
 #pragma once
 
 #include <stdint.h>

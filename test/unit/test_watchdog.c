@@ -23,9 +23,8 @@ static int open_systemd(void **state)
 
     (void)state;
     unsetenv("WATCHDOG_PID");
-    unsetenv("WATCHDOG_USEC");
     setenv("NOTIFY_SOCKET", address.sun_path, 1);
-    setenv("CX_WATCHDOG_SECONDS", "90", 1);
+    setenv("WATCHDOG_USEC", "90000000", 1);
     address.sun_path[0] = '\0';
     systemd_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0);
     return bind(systemd_fd, (struct sockaddr *)&address,
@@ -55,12 +54,11 @@ static void assert_off(void)
     assert_received("");
 }
 
-static void a_busy_daemon_turns_it_on_and_does_not_flood_systemd(void **state)
+static void a_busy_daemon_feeds_it_and_does_not_flood_systemd(void **state)
 {
     cx_watchdog watchdog = cx_watchdog_start();
 
     (void)state;
-    assert_received("WATCHDOG_USEC=90000000");
     cx_watchdog_feed(&watchdog, 100000);
     cx_watchdog_feed(&watchdog, 100001);
     assert_received("WATCHDOG=1");
@@ -78,7 +76,7 @@ static void it_stays_off_in_a_child_and_without_a_valid_limit(void **state)
     assert_off();
     unsetenv("WATCHDOG_PID");
     for (size_t i = 0; i < CX_COUNT(limits); i++) {
-        setenv("CX_WATCHDOG_SECONDS", limits[i], 1);
+        setenv("WATCHDOG_USEC", limits[i], 1);
         assert_off();
     }
 }
@@ -89,20 +87,13 @@ static void on_fed(evutil_socket_t fd, short what, void *loop)
     event_base_loopbreak(loop);
 }
 
-static void on_started(evutil_socket_t fd, short what, void *loop)
-{
-    (void)what;
-    assert_received("WATCHDOG_USEC=200000");
-    event_base_once(loop, fd, EV_READ, on_fed, loop, &(struct timeval){.tv_sec = 5});
-}
-
-static void an_idle_loop_feeds_it_within_the_limit_of_the_admin(void **state)
+static void an_idle_loop_feeds_it_within_the_limit(void **state)
 {
     struct event_base *loop = event_base_new();
 
     (void)state;
     setenv("WATCHDOG_USEC", "200000", 1);
-    event_base_once(loop, systemd_fd, EV_READ, on_started, loop, &(struct timeval){.tv_sec = 5});
+    event_base_once(loop, systemd_fd, EV_READ, on_fed, loop, &(struct timeval){.tv_sec = 5});
     assert_int_equal(cx_daemon_dispatch(loop), 0);
     assert_received("WATCHDOG=1");
     event_base_free(loop);
@@ -113,9 +104,9 @@ static void an_idle_loop_feeds_it_within_the_limit_of_the_admin(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_busy_daemon_turns_it_on_and_does_not_flood_systemd),
+        TEST(a_busy_daemon_feeds_it_and_does_not_flood_systemd),
         TEST(it_stays_off_in_a_child_and_without_a_valid_limit),
-        TEST(an_idle_loop_feeds_it_within_the_limit_of_the_admin),
+        TEST(an_idle_loop_feeds_it_within_the_limit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
