@@ -54,7 +54,7 @@ def groups_of(path):
         return ("build", "runtime", "test")
     if path == "share/restore-by-hand":  # it is for machines without cx, and its page names what to install
         return ("build", "runtime", "test")
-    if path in ("scripts/demo", "scripts/manual", "scripts/debian-notes", "libexec/release", "scripts/setup"):
+    if path in ("scripts/demo", "scripts/manual", "scripts/debian-notes", "scripts/setup"):
         return ("build", "runtime")
     return ("runtime",)
 

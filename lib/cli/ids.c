@@ -26,7 +26,6 @@ const cx_id_kind cx_id_kinds[] = {
     {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
     {"service", "cx-config services", "services checks jobs", "service name", "service units origin", "", NULL, false},
     {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
-    {"release", "caxton release list", "versions", "version", "built_at folder", "", "^[0-9]+[.][0-9]+[.][0-9A-Za-z.+~-]+$", true},
     {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
     {"run", "caxton runs", "runs", "id run_id", "ended_at run_id", "", "^[0-9]{8}T[A-Za-z0-9._-]+$", true},
     {"job or service", "cx-runs jobs", "jobs services checks", "service name", "schedule service units origin", "", NULL, false},

@@ -58,7 +58,7 @@ User=$3
 SyslogIdentifier=$1
 ExecCondition=+/bin/sh -c 'rm -f $link; [ \$\$(date +%%s) -le $((EPOCHSECONDS + $2)) ] || { rm -f $file; exit 1; }'
 ExecStartPre=-/usr/bin/timeout 60 /bin/sh -c 'until cx-lock list >/dev/null 2>&1; do sleep 1; done'
-Environment=PATH=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+Environment=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 ExecStart=/usr/bin/env ${command//\$/\$\$}
 ExecStartPost=+/bin/rm -f $file
 END

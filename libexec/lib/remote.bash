@@ -36,8 +36,8 @@ service_nodes() {
 # options), once it has proved that it is the host of NODE. The command gets the file $remote_stdin as stdin. It is stopped
 # after $CX_REMOTE_TIMEOUT seconds (60). Its output is saved in the run's folder.
 #
-# The other host chooses what is printed. So the output of a tool with --json, of `caxton service` and of `caxton release` is
-# printed only if it has the types of its schema. Pass numbers from other output through `integer`.
+# The other host chooses what is printed. So the output of a tool with --json and of `caxton service` is printed
+# only if it has the types of its schema. Pass numbers from other output through `integer`.
 # Exit status: that of the command; 65: NODE is no valid name; 69: the host can't be reached; 75: the time is over; 76: the
 # output has other types.
 on_node() {
@@ -103,8 +103,6 @@ choose_schema() {
         schema=("${1##*/}" "${@:2:2}")
     elif [[ "${1##*/} ${2-}" == "caxton service" && ${3-} != discover ]]; then
         schema=(service-step)
-    elif [[ "${1##*/} ${2-}" == "caxton release" ]]; then
-        schema=("${@:2:2}")
     fi
 }
 

@@ -21,7 +21,7 @@ load_node_run() {
 # host_step NODE STEP TO FROM [ARGUMENT]: runs a step of upgrade-host there. A rollback waits for a node that has crashed.
 host_step() {
     local status seconds=$((3 * command_timeout)) deadline=$((SECONDS + start_timeout))
-    local files=(common.sh lib/upgrade-host lib/{variables,owner,files,own-unit,package,releases,waits}.bash)
+    local files=(common.sh lib/upgrade-host lib/{variables,owner,files,own-unit,package,waits}.bash)
     [[ $2 != fetch ]] || files+=(packages)
     [[ $2 != restart ]] || seconds=300 # for a start that fails, and the way back
     tar -C "$scratch/scripts" -chf "$scratch/sent.tar" "${files[@]}" || return

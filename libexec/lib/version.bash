@@ -1,5 +1,5 @@
 # version.bash: tells versions of services apart, and compares those of cx by the rules of semver.org;
-# sourced by release, rolling-upgrade and service-step.
+# sourced by rolling-upgrade, service-step and upgrade_planning.
 # shellcheck shell=bash
 
 # ---- services: other software has its own rules, so its versions are only told apart, never ordered

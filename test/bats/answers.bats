@@ -84,8 +84,6 @@ host_prints() {
     done
     host_prints '{"ready_within_seconds":"evil"}' 1
     run -76 caxton on-node node-2 -- caxton service check shop
-    host_prints '{"files":"evil"}'
-    run -76 caxton on-node node-2 -- caxton release verify 1.0
     host_prints '{"delayed":"evil"}' 69
     run -69 --separate-stderr caxton on-node node-2 -- cx-drain status --json
     [[ -z $output ]]

@@ -57,7 +57,7 @@ assert_fits() {
     assert_fits
     assert_line "Agents and messages:"
     assert_line --regexp '^  backup kit +write'
-    refute_line --regexp '^  (release|security gen-cert) '
+    refute_line --regexp '^  security gen-cert '
 }
 
 @test "a usage error names the words that were typed" {

@@ -65,7 +65,7 @@ assert_last() {
     local path words
     # What a script needs besides --dry-run. A new script is run without more.
     local -A needs=(["add-node"]=node-9 [edit]="files/a --from /etc/passwd" [maintenance]="daily --task rotate_logs" ["remove-node"]=node-3
-        ["maintenance-mode"]=enter [release]=list ["rolling-run"]="-- true" ["rolling-upgrade"]="--to $(cx-config --version | cut -d' ' -f2) --upgrade-command true"
+        ["maintenance-mode"]=enter ["rolling-run"]="-- true" ["rolling-upgrade"]="--to $(cx-config --version | cut -d' ' -f2) --upgrade-command true"
         [schedule]="--cron --output $TMPDIR" ["service-step"]="drain shop" ["service-down"]=shop [bootstrap]="--start-command true"
         ["certificate-expiry"]=node-1 ["data-corruption"]=node-1 ["disk-full"]=node-1 ["memory-exhaustion"]=node-1 ["node-failure"]=node-1
         ["reset-host"]=--force)

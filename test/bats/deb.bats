@@ -47,9 +47,12 @@ installed() {
 }
 
 @test "deb: systemd finds nothing wrong with the units, and little that they could break" {
-    local unit exposure
-    export MANPATH=$TREE/usr/share/man SYSTEMD_UNIT_PATH=$TREE/lib/systemd/system:
-    run systemd-analyze verify "$TREE"/lib/systemd/system/*.service
+    local unit exposure units=$BATS_TEST_TMPDIR/units
+    # systemd looks for each program that a unit names.
+    cp -r "$TREE/lib/systemd/system" "$units"
+    sed -Ei "s,/usr/(bin/cx-|bin/caxton|share/cx),$TREE&," "$units"/*
+    export MANPATH=$TREE/usr/share/man SYSTEMD_UNIT_PATH=$units:
+    run systemd-analyze verify "$units"/*.service
     assert_success
     assert_output ""
     # What starts the agents has no key, and has to make namespaces and mounts for them; ProtectHostname and
@@ -85,8 +88,6 @@ installed() {
 @test "deb: programs and scripts find their files where they are, and not in the sources" {
     run installed "$TREE/usr/bin/cx-config" policy backup --config /dev/null
     assert_json .source "$TREE/usr/share/cx/policies/backup.yaml"
-    run installed "$TREE/usr/bin/caxton" release list
-    assert_json .count 0
     run installed "$TREE/usr/bin/caxton" agents list --help
     assert_success
     assert_output --partial "caxton agents list"
@@ -218,8 +219,6 @@ completed() {
     assert_output --canary-duration
     completed caxton server start --boot
     assert_output --bootstrap
-    completed caxton release act
-    assert_output activate
 }
 
 @test "completion: the scripts by their own names" {
@@ -234,7 +233,8 @@ completed() {
     make -s -C "$CX_ROOT" install DESTDIR="$root" PREFIX=/opt/cx
     run installed "$root/opt/cx/bin/cx-config" policy health --config /dev/null
     assert_json .source "$root/opt/cx/share/cx/policies/health.yaml"
-    grep -q 'PATH=/opt/caxton/current/bin:/opt/cx/bin:' "$root/opt/cx/lib/systemd/system/cx-node.service"
+    grep -q '^ExecStart=/opt/cx/bin/cx-node ' "$root/opt/cx/lib/systemd/system/cx-node.service"
+    run -1 grep -rE '@[A-Z]+@|/usr/(bin/cx-|bin/caxton|share/cx)' "$root/opt/cx/lib/systemd/system"
     make -s -C "$CX_ROOT" uninstall DESTDIR="$root" PREFIX=/opt/cx
     run find "$root" -type f -o -type l
     assert_output ""

@@ -174,19 +174,15 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
 }
 
 # bats test_tags=night
-@test "a cluster of an earlier release does not opt in, and a node with such a release runs no follower" {
-    local release=$CX_CLUSTER_DIR/node-1/opt/current/bin
+@test "a cluster of an earlier release does not opt in" {
     up 1
     local-cluster down
     rm -r "$CX_CLUSTER_DIR"/{node-1/data-settings,operator}
     jq 'del(.role)' "$CX_CLUSTER_DIR/cluster.json" >"$BATS_TEST_TMPDIR/cluster.json"
     mv "$BATS_TEST_TMPDIR/cluster.json" "$CX_CLUSTER_DIR/"
-    mkdir -p "$release"
-    install -m 0755 /bin/false "$release/cx-config"
     run -0 --separate-stderr up 2
-    assert_json '[.nodes[] | .node.state, .settings.state]' '["running","stopped","running","running"]'
+    assert_json '[.nodes[] | .node.state, .settings.state]' '["running","running","running","running"]'
     assert_equal "$(find "$CX_CLUSTER_DIR" -path '*/trust/ca.crt')" ""
-    local-cluster restart node-1
 }
 
 @test "a node that was started under a lock outlives the lock's killed holder" {

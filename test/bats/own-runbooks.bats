@@ -98,7 +98,7 @@ copy_ends_as() {
             scripts/{rolling-restart,rotate-certs,rotate-ca,distribute-crl,dr-drill}
         printf '%s\n' scripts/tasks/* 'runbooks/service-down shop --dry-run' 'scripts/caxton cluster members' 'scripts/on-node node-2 -- true' \
             'scripts/maintenance daily' 'scripts/maintenance-mode enter node-2 --dry-run' 'scripts/remove-node node-3 --dry-run' \
-            'scripts/local-cluster status' scripts/prometheus-rules 'scripts/release list' 'scripts/rolling-upgrade --status'
+            'scripts/local-cluster status' scripts/prometheus-rules 'scripts/rolling-upgrade --status'
     )
 }
 

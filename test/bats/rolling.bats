@@ -504,7 +504,6 @@ look_by() {
         maintenance) words+=(quarterly) ;;
         maintenance-mode) words+=(enter node-2) ;;
         on-node) words=("${hostile[0]}" -- true) ;;
-        release) words=(list) ;;
         node-failure | certificate-expiry | data-corruption | disk-full) words+=(node-2) ;;
         memory-exhaustion) words=(node-1 "${quick[@]}") ;;
         network-partition) words=(--heal-timeout 1s "${quick[@]}") ;;

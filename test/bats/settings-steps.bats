@@ -211,7 +211,7 @@ END
 @test "an owner restarts the node that a workstation asks first" {
     [[ ! -e /etc/caxton/config.yaml ]] || skip "this host is a node"
     cx-ca issue --operator eve --role owner --output "$HOME/.config/caxton"
-    unset CX_CONFIG CX_CERT_DIR CX_RESTART CX_RELEASES
+    unset CX_CONFIG CX_CERT_DIR CX_RESTART
     run -0 caxton on-node node-1 -- cx-config get node_id --raw </dev/null
     assert_output node-1
     caxton rolling-restart --yes --nodes node-1 --health-timeout 30s

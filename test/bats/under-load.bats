@@ -4,6 +4,7 @@
 
 load common
 load load
+load versions
 
 setup() {
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK CX_CLUSTER_WATCH=yes
@@ -49,14 +50,12 @@ lose_and_restore_node_3() {
     assert_equal "$(cx-queue send --to counter-3 --wait 60s | jq .reply.count)" 2
 }
 
-@test "a node joins, one is drained, one is restored, and all take a signed release: no message is refused, lost or done twice" {
-    local next number
-    next=$(cx-node --version | awk -F '[ .]' '{print $2 "." $3 "." $4 + 1}')
-    timeout 900 release build --version "$next" --output next.tar.zst --sign-key keys/sign.key
+@test "a node joins, one is drained, one is restored, and all are upgraded: no message is refused, lost or done twice" {
+    local number
+    make_versions
     join_node_4
-    for number in 1 2 3 4; do
-        local-cluster exec "$number" -- release install next.tar.zst --trusted-key keys/sign.pub
-        ((number == 1)) || deploy_counter "$number"
+    for number in 2 3 4; do
+        deploy_counter "$number"
     done
     start_load "$BATS_TEST_TMPDIR/load" 50 load counter-2/node-1 counter-4/node-1
     wait_until 60 test -s "$BATS_TEST_TMPDIR/load/counter-4.results"
@@ -65,7 +64,7 @@ lose_and_restore_node_3() {
     assert_json '[.state, .remaining]' '["drained",0]'
     cx-drain exit node-2
     lose_and_restore_node_3
-    rolling-upgrade --to "$next" --canary-duration 2s --batch-delay 0s --yes
+    rolling-upgrade --to "$NEW" --upgrade-command "$SWITCH" --canary-duration 2s --batch-delay 0s --yes
 
     end_load "$BATS_TEST_TMPDIR/load"
     wait_until 120 queues_are_empty
@@ -74,5 +73,5 @@ lose_and_restore_node_3() {
         assert_json '[.sent >= 10, .failed, .lost, .twice]' '[true,0,0,0]'
     done
     run -0 --separate-stderr cx-node status --all
-    assert_json '[.nodes[].version] | [length, unique[]]' "[4,\"$next\"]"
+    assert_json '[.nodes[].version] | [length, unique[]]' "[4,\"$NEW\"]"
 }

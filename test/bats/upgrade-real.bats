@@ -1,48 +1,33 @@
 #!/usr/bin/env bats
-# rolling-upgrade over three real nodes, each with releases of its own, while 200 messages a second flow: what it
+# rolling-upgrade over three real nodes, each with programs of its own, while 200 messages a second flow: what it
 # does to them is read from the queues and from the ledger of the agents.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell of its own
 # bats file_tags=long
 
 load common
+load apt
 load load
+load versions
 
-# The version of these sources, the next one, and the next one as it must not be.
 setup_file() {
-    export OLD NEW
-    OLD=$(cx-node --version)
-    OLD=${OLD##* }
-    NEW=${OLD%.*}.$((${OLD##*.} + 1))
-    release build --version "$OLD" --output "$BATS_FILE_TMPDIR/old.tar.zst" >/dev/null 2>"$BATS_FILE_TMPDIR/build.log"
-    release build --version "$NEW" --output "$BATS_FILE_TMPDIR/new.tar.zst" >/dev/null 2>>"$BATS_FILE_TMPDIR/build.log"
-    make_sick "$BATS_FILE_TMPDIR/sick"
-    CX_RELEASES=$BATS_FILE_TMPDIR/with-new release install "$BATS_FILE_TMPDIR/old.tar.zst" --run-unsigned
-    cp -al "$BATS_FILE_TMPDIR"/{with-new,with-sick}
-    CX_RELEASES=$BATS_FILE_TMPDIR/with-new release install "$BATS_FILE_TMPDIR/new.tar.zst" --run-unsigned
-    CX_RELEASES=$BATS_FILE_TMPDIR/with-sick release install "$BATS_FILE_TMPDIR/sick" --run-unsigned
+    make_versions
 }
 
-# make_sick TREE: the next version, whose node does what the file $SICK says: it does not start, or it ends when the
-# file says so.
-make_sick() {
-    mkdir -p "$1"
-    tar -C "$1" --strip-components=1 --zstd -xf "$BATS_FILE_TMPDIR/new.tar.zst"
-    rm "$1/SHA256SUMS"
-    mkdir "$1/libexec"
-    mv "$1/bin/cx-node" "$1/libexec/"
-    cat >"$1/bin/cx-node" <<'NODE'
+# use_sick_version: the node of $NEW does what the file $SICK says: it does not start, or it ends when the file says so.
+use_sick_version() {
+    export HEALTHY_NODE=$VERSIONS/$NEW/cx-node
+    cp -as "$VERSIONS" "$BATS_TEST_TMPDIR/sick-versions"
+    VERSIONS=$BATS_TEST_TMPDIR/sick-versions
+    install /dev/stdin "$VERSIONS/$NEW/cx-node" <<'NODE'
 #!/bin/bash
-real=$(dirname "$(dirname "$(readlink -f "$0")")")/libexec/cx-node
-[[ ${1-} == run ]] || exec "$real" "$@"
 [[ $(<"$SICK") != never ]] || exit 1
-"$real" "$@" &
+"$HEALTHY_NODE" "$@" &
 trap 'kill $!' TERM
 until [[ $(<"$SICK") == now ]] || ! kill -0 $!; do
     sleep 0.1
 done
 kill -KILL $!
 NODE
-    chmod +x "$1/bin/cx-node"
 }
 
 setup() {
@@ -51,7 +36,7 @@ setup() {
     echo well >"$SICK"
     local-cluster up --nodes 3 --dir "$dir" --base "$CX_NETWORK" >"$BATS_TEST_TMPDIR/up"
     eval "$(local-cluster env node-1 --dir "$dir")"
-    quick=(--canary-duration 2s --batch-delay 0s --backup-command none --yes)
+    quick=(--upgrade-command "$SWITCH" --canary-duration 2s --batch-delay 0s --backup-command none --yes)
 }
 
 teardown() {
@@ -60,22 +45,18 @@ teardown() {
     local-cluster down --dir "$dir" --purge >"$BATS_TEST_TMPDIR/down" || true
 }
 
-# releases new|sick: every node has the old version and that one, runs the old one, and an agent that keeps a ledger.
-releases() {
-    local number node
+# deploy_counters: every node gets an agent that keeps a ledger.
+deploy_counters() {
+    local number
     for number in 1 2 3; do
-        node=node-$number
-        cp -al "$BATS_FILE_TMPDIR/with-$1" "$dir/$node/opt"
-        rm "$dir/$node/opt/.lock" # as a hard link it would be one lock for all nodes
-        local-cluster exec "$node" -- release activate "$OLD" --restart
         jq --arg id "counter-$number" '.id = $id' "$CX_ROOT/share/agents/counter.json" >"$BATS_TEST_TMPDIR/agent"
-        # On the node itself: so soon after its restart, the others may not know its API address.
-        local-cluster exec "$node" -- cx-agents deploy "$BATS_TEST_TMPDIR/agent"
-    done >"$BATS_TEST_TMPDIR/releases"
+        cx-agents deploy --node "node-$number" "$BATS_TEST_TMPDIR/agent"
+    done >"$BATS_TEST_TMPDIR/deployed"
 }
 
 # 200 messages a second, a third to each agent, each through another node than its own.
 begin_load() {
+    deploy_counters
     wait_until 20 cx-queue send --to counter-1 --node node-2 --wait 5s
     wait_until 20 cx-queue send --to counter-2 --node node-3 --wait 5s
     wait_until 20 cx-queue send --to counter-3 --node node-1 --wait 5s
@@ -94,13 +75,12 @@ versions() {
     cx-node status --all | jq -r '[.nodes[].version] | join(" ")'
 }
 
-# What runs, as the kernel has it, and the link of every node.
+# What runs, as the kernel has it.
 programs_are() {
     local path
     for path in "$dir"/node-*; do
-        [[ $(readlink "$path/opt/current") == "$1" ]]
-        [[ $(readlink -f "/proc/$(cut -d' ' -f1 "$path/run/gossip.pid")/exe") == "$path/opt/$1/bin/cx-gossip" ]]
-        [[ $(readlink -f "/proc/$(cut -d' ' -f1 "$path/run/node.pid")/exe") == "$path/opt/$1/bin/cx-node" ]]
+        [[ /proc/$(cut -d' ' -f1 "$path/run/gossip.pid")/exe -ef $VERSIONS/$1/cx-gossip ]]
+        [[ /proc/$(cut -d' ' -f1 "$path/run/node.pid")/exe -ef $VERSIONS/$1/cx-node ]]
     done
 }
 
@@ -129,7 +109,6 @@ states() {
 
 # The next one has it with interruptions, under-load.bats without.
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {
-    releases new
     begin_load
     run --separate-stderr rolling-upgrade --to "$NEW" "${quick[@]}"
     assert_success
@@ -168,7 +147,6 @@ read_lines() {
     local number pid records command=(rolling-upgrade --to "$NEW" "${quick[@]}")
     mkfifo "$BATS_TEST_TMPDIR/records"
     RANDOM=${CX_TEST_SEED:-20251123}
-    releases new
     begin_load
     for ((number = 1; number <= 10; number++)); do
         setsid "${command[@]}" >"$BATS_TEST_TMPDIR/records" 2>"$BATS_TEST_TMPDIR/err" 3>&- &
@@ -198,7 +176,7 @@ fall_sick() {
 
 @test "upgrade: a version that does not start, or dies under watch, goes back by itself; nothing is lost" {
     local kind pid
-    releases sick
+    use_sick_version
     begin_load
     for kind in never watched; do
         echo "$kind" >"$SICK"
@@ -219,12 +197,11 @@ fall_sick() {
 everything() {
     cx-node status --all | jq -c '[.nodes[] | {node_id, version, state, started_at}]'
     cat "$dir"/node-*/data/audit.log
-    readlink "$dir"/node-*/opt/current
 }
 
-@test "upgrade: versions that don't go together, that a host does not have, or that can't read its data: refused, nothing is touched" {
+@test "upgrade: versions that don't go together, or a host without the package and without a command: refused, nothing is touched" {
     local version
-    releases new
+    deploy_counters
     everything >"$BATS_TEST_TMPDIR/before"
     for version in 2.0.0 "${OLD%%.*}.9.0" 0.0.0 "$OLD-rc1"; do
         run --separate-stderr rolling-upgrade --to "$version" "${quick[@]}"
@@ -232,35 +209,22 @@ everything() {
     done
     [[ ! -e $dir/node-1/log/runs ]]
 
-    local-cluster exec node-3 -- release remove "$NEW" >/dev/null
-    run --separate-stderr rolling-upgrade --to "$NEW" "${quick[@]}"
+    run --separate-stderr rolling-upgrade --to "$NEW" --backup-command none --yes
     assert_failure 1
-    [[ $stderr == *node-3*"$NEW"* ]]
+    [[ $stderr == *node-2*--upgrade-command* ]]
     assert_equal "$(jq -rs 'map(select(.status == "failed")) | .[0].phase' <<<"$output")" pre_upgrade_validation
     # Leases come and go; what nodes do to themselves and their agents does not.
     diff <(grep -v '"lease' "$BATS_TEST_TMPDIR/before") <(everything | grep -v '"lease')
-
-    # A version that can't read what a node has stored stays out.
-    local-cluster stop node-2 node --dir "$dir" >/dev/null
-    sqlite3 "$dir/node-2/data/registry.db" 'PRAGMA user_version = 99'
-    run --separate-stderr local-cluster exec node-2 -- release activate "$NEW"
-    assert_error invalid
-    [[ $stderr == *"registry.db has schema 99"* ]]
-    assert_equal "$(readlink "$dir/node-2/opt/current")" "$OLD"
-    run --separate-stderr local-cluster start node-2 node --dir "$dir"
-    assert_error unavailable
-    [[ $stderr == *registry.db* ]]
 }
 
-@test "upgrade: a rollback to a version that can't read the migrated data is refused before a node is drained" {
-    local path
-    releases new
-    rolling-upgrade --to "$NEW" "${quick[@]}" >/dev/null
-    for path in "$dir"/node-*/data/queues.db; do
-        sqlite3 "$path" 'PRAGMA user_version = 99'
-    done
-    run --separate-stderr rolling-upgrade --rollback --yes
-    assert_failure 1
-    [[ $stderr == *"can't be rolled back"*"queues.db has schema 99"* ]]
-    assert_equal "$(versions) $(states)" "$NEW $NEW $NEW active"
+@test "upgrade: the quarterly planning names the newest version of apt that the cluster can take" {
+    make_apt_root
+    publish cx "$OLD+deb13"
+    publish cx "$NEW+deb13"
+    publish cx 9.0.0
+    apt-get update -qq
+
+    run --separate-stderr "$CX_ROOT/libexec/tasks/upgrade_planning"
+
+    assert_json '.facts | [(.candidates[] | .version, .possible), .command]' "[\"$NEW\",true,\"9.0.0\",false,\"rolling-upgrade --to $NEW\"]"
 }

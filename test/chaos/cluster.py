@@ -48,7 +48,7 @@ class Host:
             mount("--bind", outside, self.folder / part)
         if shifts_clock:
             self.clock.write_text("+0")
-            programs = self.folder / "opt/current/bin"  # where local-cluster looks first
+            programs = self.folder / "bin"  # where local-cluster looks first
             programs.mkdir(parents=True)
             for name in ["cx-gossip", "cx-node"]:
                 (programs / name).write_text(

@@ -98,20 +98,6 @@ END
     done
 }
 
-@test "jobs: a host whose package has no cx-jobs.timer, as after caxton release, runs jobs too" {
-    on node-3 bash -ec 'systemctl stop caxton; mv /lib/systemd/system/cx-jobs.* /root; systemctl daemon-reload
-        systemctl start caxton; systemctl restart caxton'
-    edit services/shop <<<'{hosts: [node-3], user: www-data, jobs: {third: {schedule: "* * * * *", run: [import, third]}}}'
-
-    wait_until 130 ledger third
-
-    on node-3 bash -ec 'mv /root/cx-jobs.* /lib/systemd/system; systemctl daemon-reload; systemctl stop caxton; systemctl start caxton'
-    run -0 on node-3 systemctl show --property Transient,ActiveState cx-jobs.timer
-    assert_line Transient=no
-    assert_line ActiveState=active
-    run ! on node-3 systemctl is-active cx-jobs-interim.timer
-}
-
 @test "jobs: a job and a backup that a drain holds back start after a reboot and the resume" {
     has_backup() { as_user node-1 'sudo caxton runs backup --json' | jq -e --arg since "$since" 'any(.runs[]; .node_id == "node-2" and .ended_at > $since)'; }
     local since

@@ -6,7 +6,7 @@
 source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 watch_units=/etc/systemd/system/cx-hand-over
-unit_path=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+unit_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 reminder_seconds=$((4 * 3600))
 
 # look_for_successor: sets `successor` to yes, no, or why the storage can't tell. A successor has stored this node's revocation.

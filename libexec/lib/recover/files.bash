@@ -99,10 +99,10 @@ lack_file() {
     touch "$scratch/files-are-missing"
 }
 
-# is_plain_program PATH: true where root runs nothing by itself. /usr/local/bin is first in root's PATH, /opt/caxton in that
-# of the units, and a name with a dot may be the settings of a home directory.
+# is_plain_program PATH: true where root runs nothing by itself. /usr/local/bin is first in root's PATH, and a name with a
+# dot may be the settings of a home directory.
 is_plain_program() {
-    [[ $1 == /@(opt|srv|usr/local/libexec)/* && $1 != /opt/caxton/* && $1 != */.* && $(realpath -m "$1") == "$1" ]]
+    [[ $1 == /@(opt|srv|usr/local/libexec)/* && $1 != */.* && $(realpath -m "$1") == "$1" ]]
 }
 
 # list_policy_demands NAME: prints the commands of a policy, and its paths other than those of secrets and of the storage.
@@ -118,7 +118,8 @@ list_policy_demands() {
             | tojson] | unique | join(", ")' || echo "cx can't read it"
 }
 
-# is_harmless NAME: true for a secret, a policy without demands, and the program of an agent at a plain path.
+# is_harmless NAME: true for a secret, a policy without demands, and the program of an agent at a plain path. release.pub
+# says whose packages the Ansible roles trust.
 is_harmless() {
     case $1 in
         elsewhere/*) is_plain_program "${1#elsewhere}" && ! belongs_to_others "$(dirname "${1#elsewhere}")" ;;

@@ -78,7 +78,7 @@ report_needed_absent_packages() {
 # ---- programs and images of the other CPU
 
 # list_foreign_programs DIRECTORY…: prints each place that has programs for the lost host's CPU, and after a tab how many.
-# Its last line is `unfinished` if the time was too short.
+# Its last line is `unfinished` if the time was too short. Nothing runs the copies of cx that old backups have in /opt/caxton.
 list_foreign_programs() {
     local status=0
     timeout --kill-after 5 120 find "$@" -regextype posix-extended \

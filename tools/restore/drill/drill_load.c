@@ -17,7 +17,7 @@
 enum { PROBE_MS = 60000, ERRORS_MAX = 1024 * 1024, STATUS_CANNOT_TRY = 69 };
 
 static const char *const system_folders[] = {"/usr",   "/bin", "/sbin", "/lib",
-                                             "/lib64", "/etc", "/sys",  "/opt/caxton"};
+                                             "/lib64", "/etc", "/sys"};
 
 static void add_words(cx_list *argv, const char *const *words)
 {

@@ -10,7 +10,7 @@
 # Node by node, the cluster healthy after each; it stops at the first failure and brings that node back.
 - name: Upgrade the cluster
   ansible.builtin.command:
-    argv: "{{ ['caxton', 'cluster', 'upgrade', 'start', '--config', cx_config, '--to', cx_upgrade_to, '--yes']
+    argv: "{{ ['caxton', 'rolling-upgrade', '--config', cx_config, '--to', cx_upgrade_to, '--yes']
       + (['--upgrade-command', cx_upgrade_command] if cx_upgrade_command | length > 0 else [])
       + cx_upgrade_options + (['--dry-run'] if ansible_check_mode else []) }}"
   changed_when: not ansible_check_mode
