@@ -1,28 +1,34 @@
 #!/usr/bin/env bats
-# The later days of doc/ansible.md, with the shipped inventory: a cluster that the roles and the package of 0.2.0 have made is taken
-# over, changed, and given wrong inventories.
+# The later days of doc/ansible.md, with the shipped inventory: a cluster that the roles and the package of the last release have made
+# without the settings is taken over, changed, and given wrong inventories.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
 # bats file_tags=long
 
 load ansible
 
 setup_file() {
-    local commit name
+    local commit
     need ansible-playbook ssh-keygen
-    commit=$(release_commit 0.2.0)
-    need_history "$commit"
+    need_release last
+    commit=$(release_commit last)
     begin_journey 3 --empty
     begin_controller
     start_sshd node-{1,2,3}
     install_package_of "$commit" node-{1,2,3}
+    git -C "$CX_ROOT" -c tar.umask=022 archive --prefix=old/ "$commit:share/ansible" | tar -x -C "$CONTROLLER"
+    CX_ANSIBLE_BIN="" control 'cd ../old; ANSIBLE_PIPELINING=1 ansible-playbook -i inventory.yml site.yml -e cx_follow_settings=false' >&2
+    share_backup_key
+}
+
+# share_backup_key: as the roles of 0.2.0 have left the hosts. Each has a policy of its own, and only the CA's host has the identity.
+share_backup_key() {
+    local name
+    on node-1 cx-backup keygen --output /etc/caxton/backup-keys >&2
     for name in node-{1,2,3}; do
         on "$name" install -d -o caxton -g caxton /backup/caxton
+        install -m 644 "$MACHINES/node-1/etc/caxton/backup-keys/recipients.txt" "$MACHINES/$name/etc/caxton/backup"
+        on "$name" install -m 644 /dev/stdin /etc/caxton/policies/backup.yaml <<<'backup: {destinations: [{type: local, path: /backup/caxton}]}'
     done
-    git -C "$CX_ROOT" -c tar.umask=022 archive --prefix=old/ "$commit:share/ansible" | tar -x -C "$CONTROLLER"
-    # As released, the roles start the CA before its configuration is there.
-    sed -i '/^    - cx_ca$/{h;d}; /^    - cx_node$/{G;x;s/.*//;x}' "$CONTROLLER/old/site.yml"
-    echo 'backup: {destinations: [{type: local, path: /backup/caxton}]}' >"$CONTROLLER/old/backup.yaml"
-    CX_ANSIBLE_BIN="" control 'cd ../old; ANSIBLE_PIPELINING=1 ansible-playbook -i inventory.yml site.yml -e cx_backup_policy=backup.yaml' >&2
 }
 
 # list NUMBER…: the inventory has these hosts, in this order.
@@ -38,12 +44,21 @@ value_on() { # NAME KEY
     on "$1" cx-config get "$2" --raw
 }
 
+@test "ansible: a host with an active release in /opt/caxton fails the play with the step that leaves it" {
+    on node-3 bash -ec 'mkdir -p /opt/caxton/1.0.0/bin; ln -s 1.0.0 /opt/caxton/current'
+
+    play -e 'cx_install_package=cx_*.deb' --limit node-3
+
+    assert_failure
+    assert_output --partial "sudo caxton release activate package --restart"
+    on node-3 rm -r /opt/caxton
+}
+
 @test "ansible: a cluster of the released roles is taken over with its CA, its agents' state and its backups" {
-    local ca backup
+    local ca backup name
     on node-1 cx-agents deploy --node node-2 --wait 60s - <<<'{"id": "tally", "command": ["counter"]}'
     on node-1 cx-queue send --to tally --id before --content 1 --wait 30s
-    on node-2 systemctl start cx-backup
-    backup=$(jq -r .id "$MACHINES/node-2/var/lib/caxton/backup.json")
+    backup=$(on node-2 cx-backup create --json | jq -er .id)
     ca=$(<"$MACHINES/node-1/etc/caxton/ca/ca.crt")
 
     play -e 'cx_install_package=cx_*.deb'
@@ -60,6 +75,8 @@ value_on() { # NAME KEY
     on node-2 cx-restore run "$backup" --identity /root/identity.txt --target /root/back
     play -e 'cx_install_package=cx_*.deb'
     assert_unchanged 3
+    for name in node-{1,2,3}; do on "$name" systemctl restart caxton; done # as the package says
+    wait_until 60 has_members node-1 "node-1 node-2 node-3"
 }
 
 @test "ansible: another order of the hosts changes nothing, and keeps what caxton edit has applied" {

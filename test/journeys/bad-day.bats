@@ -73,7 +73,6 @@ list_unhealthy() {
 
 @test "bad day: each of many faults at once is told, and nothing that works is" {
     local fault
-    as_user node-1 'sudo caxton setup --yes --kit kit.age --passphrase-file passphrase' </dev/null # as the upgrade notes say
     add_site node-1 wiki 3009
     on node-1 bash -ec 'systemctl stop ssh sync.timer admin
         systemctl kill cron mailer

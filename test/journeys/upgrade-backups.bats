@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # In 0.3.0 the user caxton had the keys of the backups. Two hosts with backups and a kit are upgraded from it; that user has kept
-# copies of all keys. The backups lie in a real S3 server.
+# copies of all keys. The backups lie in a real S3 server. Today's programs stand in for that release, and the tests lay out its
+# keys and its unit.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 # bats file_tags=long
 
@@ -9,9 +10,9 @@ load journey
 page=doc/disaster-recovery.md
 
 setup_file() {
-    need_release 0.3.0
     begin_journey 2 --empty
-    install_package_of "$(release_commit 0.3.0)" node-{1,2}
+    make_stand_in
+    install_stand_in node-{1,2}
     S3_ADDRESS=10.0.0.254 outside "$CX_ROOT/test/s3-rgw.sh" start "$BATS_FILE_TMPDIR/s3" 9000 3>&- 4>&- ||
         fail "$(tail "$BATS_FILE_TMPDIR/s3/setup.log")"
 }
@@ -19,6 +20,67 @@ setup_file() {
 teardown_file() {
     "$CX_ROOT/test/s3-rgw.sh" stop "$BATS_FILE_TMPDIR/s3"
     [[ -z ${MACHINES-} ]] || end_network
+}
+
+# make_stand_in: today's package as 0.3.0. Its `cx-backup keygen` does nothing, so that root neither takes the keys nor sends the CA one.
+make_stand_in() {
+    local tree=$BATS_FILE_TMPDIR/stand-in
+    dpkg-deb --raw-extract "$PACKAGE" "$tree"
+    sed -i 's/^Version: .*/Version: 0.3.0/' "$tree/DEBIAN/control"
+    mv "$tree/usr/bin/cx-backup" "$tree/usr/libexec"
+    install /dev/stdin "$tree/usr/bin/cx-backup" <<'END'
+#!/bin/sh
+[ "$1" = keygen ] || exec /usr/libexec/cx-backup "$@"
+echo '{"changed": false}'
+END
+    dpkg-deb --root-owner-group -Znone --build "$tree" "$tree.deb" >/dev/null
+}
+
+install_stand_in() { # NAME…
+    local name
+    for name; do
+        install -m 644 "$BATS_FILE_TMPDIR/stand-in.deb" "$MACHINES/$name/root/old.deb"
+        on "$name" dpkg --install /root/old.deb >&2
+    done
+}
+
+# give_keys_to_node NAME: those in /root/keys, with the owners that they had in 0.3.0.
+give_keys_to_node() {
+    on "$1" bash -ec 'cd /root/keys
+        install -m 600 -o caxton -g caxton identity.txt naming.key sign.key /etc/caxton/backup
+        install -m 644 recipients.txt sign.pub /etc/caxton/backup'
+}
+
+# write_old_unit NAME: the text that libexec/schedule of 0.3.0 has for the node's backups.
+write_old_unit() {
+    wait_until 60 on "$1" systemctl is-active --quiet cx-backup-drill.timer
+    on "$1" tee /etc/systemd/system/cx-backup.service >/dev/null <<'END'
+# Made by scripts/schedule from the policies of this host. It will be overwritten.
+[Unit]
+Description=Caxton: backups that the policy says are due
+Wants=network-online.target
+After=network-online.target cx-node.service
+OnSuccess=cx-backup-drill.service
+Before=cx-backup-drill.service
+
+[Service]
+Type=oneshot
+User=caxton
+Environment=CX_CONFIG=/etc/caxton/config.yaml
+Environment=PATH=/usr/bin:/usr/share/cx/scripts:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+EnvironmentFile=-/etc/default/cx
+ExecStart=/usr/bin/cx-backup run --json
+TimeoutStartSec=6h
+Nice=10
+IOSchedulingClass=idle
+NoNewPrivileges=yes
+RestrictRealtime=yes
+LockPersonality=yes
+AmbientCapabilities=CAP_DAC_READ_SEARCH
+CapabilityBoundingSet=CAP_DAC_READ_SEARCH
+LimitCORE=0
+END
+    on "$1" systemctl daemon-reload
 }
 
 # as_node COMMANDS: the user caxton runs them on node-2.
@@ -51,16 +113,19 @@ is_recoverable() {
 @test "upgrade of backups: in 0.3.0 the user caxton reads root's files from a backup" {
     local name
     make_cluster 2
+    for name in node-{1,2}; do
+        on "$name" /usr/libexec/cx-backup keygen --output /root/keys >&2
+        give_keys_to_node "$name"
+    done
     write_note old
     as_user node-1 'sudo caxton edit services/files --from - <<<"{hosts: [node-2], backup: {paths: [/srv/files]}}"' >&2
-    # That release has neither --merge nor a word for the kit.
-    follow node-1 doc/backup-storage.md "An S3 bucket" 1 's/--merge/--from/; s/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/
+    follow node-1 doc/backup-storage.md "An S3 bucket" 1 's/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/
         s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|' >&2
-    follow node-1 doc/reference/recovery.md "The kit" 1 's/caxton backup/cx-backup/' >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' >"$BATS_FILE_TMPDIR/kept.tar"
     for name in node-{1,2}; do
-        wait_until 60 on "$name" systemctl is-active --quiet cx-backup-drill.timer
-        run_timers "$name" cx-backup cx-backup-services cx-backup-drill
+        write_old_unit "$name"
+        run_timers "$name" cx-backup cx-backup-services
     done
     newest_files >"$BATS_FILE_TMPDIR/old"
     assert_equal "$(as_node 'cx-backup dump --name files /srv/files/note')" old
@@ -68,11 +133,16 @@ is_recoverable() {
 }
 
 @test "upgrade of backups: that user reads neither the old nor a new one, root reads both, and the timers work" {
-    local name old new
+    local name old new drop_in=/etc/systemd/system/cx-backup.service.d/downgraded.conf
     old=$(<"$BATS_FILE_TMPDIR/old")
+    # What a downgrade to 0.3.0 has left, and a package without cx-jobs.timer.
+    on node-1 install -D -m 644 /dev/stdin "$drop_in" <<<$'[Service]\nUser=root'
+    on node-1 systemd-run --unit cx-jobs-interim --on-calendar yearly true
     for name in node-{2,1}; do
         follow "$name" doc/upgrading.md "By hand" >&2
     done
+    [[ ! -e $MACHINES/node-1$drop_in ]]
+    run ! on node-1 systemctl is-active cx-jobs-interim.timer
     write_note new
     on node-2 cx-backup create --service files --wait 2m >&2
     on node-2 cx-backup create --wait 2m >&2
@@ -153,18 +223,23 @@ has_backed_up_as_root() {
         jq -e --arg since "$(date -u -r "$key" +%FT%T.%3NZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
 }
 
-@test "upgrade of backups: without the package, too, a backup that is under way starts again as root" {
-    local new
-    new=$(cx-node --version | cut -d' ' -f2)
+# The keys and the backups of this host are those that the real 0.3.0 has made.
+@test "upgrade of backups: without the package, too, a backup that is under way starts again as root, and the old ones count" {
+    local old
     new_machines --empty node-4
-    install_package_of "$(release_commit 0.3.0)" node-4
-    as_user node-4 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
-    wait_until 60 on node-4 systemctl is-active --quiet cx-backup-services.timer
+    install_stand_in node-4
+    tar -xzf "$CX_ROOT/test/compat/releases/0.3.0/data.tar.gz" -C "$MACHINES/node-4/root" ./keys ./repo
+    old=$(basename "$MACHINES"/node-4/root/repo/local/node-1/v2/backups/*-incremental-*)
+    on node-4 bash -ec 'mv /root/repo /srv/backups; chown -R caxton: /srv/backups'
+    give_keys_to_node node-4
+    as_user node-4 'sudo caxton bootstrap --cluster local --node-id node-1; sudo caxton edit backup --from -' >&2 \
+        <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
+    write_old_unit node-4
     begin_endless_backups node-4
 
-    as_user node-4 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $new --restart" >&2
+    on node-4 bash -ec 'mv /usr/libexec/cx-backup /usr/bin; systemctl restart caxton' # as after make install
 
     wait_until 120 has_backed_up_as_root node-4
+    on node-4 cx-restore run "$old" --target /root/back
     assert_no_failed_unit node-4
-    power_off node-4
 }

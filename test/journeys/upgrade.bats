@@ -1,20 +1,18 @@
 #!/usr/bin/env bats
 # Three hosts go from the package of the last release to today's, from an apt repository, while a client sends messages. The old
-# package is built from the history of git, once: see test/journeys/package. $CX_UPGRADE_FROM names another commit.
-# shellcheck disable=SC2154 # bats sets stderr
+# package is built from the history of git, once: see test/journeys/package.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 # bats file_tags=long
 
 load ansible
 
 setup_file() {
-    local commit=${CX_UPGRADE_FROM-} name
-    [[ -n $commit ]] || commit=$(release_commit last)
-    need_history "$commit"
+    local name
+    need_release last
     begin_journey 3 --empty
     move_to_noon node-{1,2,3}
-    install_package_of "$commit" node-{1,2,3}
+    install_package_of "$(release_commit last)" node-{1,2,3}
     make_cluster 3
-    [[ ! -e $MACHINES/node-1/var/lib/caxton-settings/trust/ca.crt ]] || touch "$BATS_FILE_TMPDIR/had-settings"
     start_hook
     for name in node-{1,2,3}; do
         as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' >&2 <<<"alerts: {actions: {send_alert: {type: webhook, url: '$HOOK/'},
@@ -49,11 +47,6 @@ use_repository() { # NAME…
         : >"$MACHINES/$name/etc/apt/sources.list"
         follow "$name" doc/install.md "From an apt repository" 1 '1i url=http://10.0.0.254:8080'
     done
-}
-
-# The stage older runs this file from 0.2.0, and each test runs from at least one release. So CI may skip it for the other.
-need_last_release() {
-    [[ -z ${CX_UPGRADE_FROM-} ]] || CI="" skip "a rolling upgrade skips no release"
 }
 
 # upgrade OPTION…: typed on node-1, or on $at.
@@ -130,51 +123,90 @@ active_timers() {
     on "$1" systemctl list-units --plain --no-legend --state active 'cx-*.timer' | cut -d' ' -f1 | sort
 }
 
-@test "upgrade: a canary that crashes gets the package back that apt does not have, and every node is in service" {
-    local name
-    need_last_release
+# assert_watched NAME: systemd watches each daemon, and has had to restart none.
+assert_watched() {
+    assert_equal "$1: $(on "$1" systemctl show --property WatchdogUSec,NRestarts cx-{gossip,node,health-watch,service-checks,settings} caxton-agents |
+        sort -u | xargs)" "$1: NRestarts=0 WatchdogUSec=1min 30s"
+}
+
+# set_job_schedule SCHEDULE: for a job that any one host may run. It writes down its planned time.
+set_job_schedule() {
+    as_user node-1 'sudo caxton edit services/shop --from -' >&2 <<END
+user: root
+jobs:
+  import: {schedule: "$1", run: [sh, -c, 'echo "\$CX_PLANNED_AT" >>/srv/imports']}
+  report: {schedule: "@yearly", run: ["true"]}
+END
+}
+
+list_imports() {
+    cat "$MACHINES"/node-*/srv/imports 2>/dev/null | sort
+}
+
+has_import_after() { # TIME
+    [[ $(list_imports | tail -n 1) > $1 ]]
+}
+
+# knows_report_of NAME NODE: for that host, the last run of the job was on NODE, and has succeeded.
+knows_report_of() {
+    on "$1" caxton jobs --json | jq -e --arg node "$2" '.jobs[] | select(.name | endswith("report")).last_run | .node_id == $node and .status == "ok"'
+}
+
+is_in_state() { # NAME MESSAGE STATE
+    on "$1" cx-queue messages show "$2" --json | jq -e --arg state "$3" '.state == $state'
+}
+
+@test "upgrade: while the versions are mixed, jobs and delayed messages work, and the upgraded host takes the run back" {
+    local name pair from to mixed_at
     for name in node-{1,2,3}; do on "$name" install -d -o caxton /srv/backups; done
     as_user node-1 'sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
     as_user node-2 'sudo apt-mark hold cx; echo "# mine" | sudo tee -a /etc/default/cx' >&2
-    as_user node-1 'sudo apt update && sudo apt install -y cx' >&2 # so today's script leads the run
-    if [[ $OLD == 0.[345].0 ]]; then                               # those would refuse this version of the settings, and all later ones
-        run -69 as_user node-1 'sudo caxton edit backup --merge -' <<<'backup: {schedule: {incremental_backup: {frequency: 5m}}}'
-        assert_output --partial "need cx 0.6.0 on all hosts"
-    fi
+    copy_certificate node-1 node-2
+    deploy_ledgers >&2
+    set_job_schedule '* * * * *'
+    on node-1 cx-queue send --to pinned-2 --id tomorrow --delay 24h >&2
 
-    upgrade_until monitor_canary_24h --to "$NEW" --canary-duration 8m
+    upgrade_until monitor_canary_24h --to "$NEW" --canary-duration 9m
+    mixed_at=$(date -u +%FT%TZ)
     assert_serving "$OLD" "$NEW" "$OLD"
-    wait_until 60 has_policies_of_others node-2
-    on node-2 systemctl kill --signal KILL cx-node
-
-    assert_upgrade_fails rolled_back
-    assert_regex "$stderr" "a rollback to $OLD is possible on node-2, node-3"
-    assert_regex "$stderr" "no rollback to $OLD is possible on node-1"
     grep -F '"backed_up":["node-2","node-3","node-1"]' "$BATS_TEST_TMPDIR/out"
+    for pair in 2/3 3/2; do
+        from=node-${pair%/*} to=${pair#*/}
+        on "$from" cx-queue send --to "pinned-$to" --id "later-$to" --delay 5s >&2
+        as_user "$from" 'sudo caxton jobs start report' >&2
+        wait_until 60 knows_report_of "node-$to" "$from"
+        wait_until 60 is_in_state "$from" "later-$to" 'done'
+        run -0 --separate-stderr on "node-$to" cx-queue messages show "later-$to" --json
+        assert_json '.due_at > .accepted_at and .due_at <= .done_at' true
+    done
+    is_in_state node-2 tomorrow delayed
+    wait_until 150 has_import_after "$mixed_at"
+    wait_until 60 has_policies_of_others node-2
+    on node-1 systemctl kill --signal KILL 'cx-run*'
+    wait "$upgrade_pid" || true
+
+    at=node-2 run -0 upgrade --rollback
+
     assert_serving "$OLD" "$OLD" "$OLD"
-    assert_equal "$(package_on node-2)" "hi $OLD"
+    assert_equal "$(package_on node-2)" "hi $OLD" # which apt does not have
+    is_in_state node-2 tomorrow delayed
     assert_no_failed_unit node-2
+    assert_watched node-2
     on node-2 timeout 120 systemctl start cx-backup || fail "$(on node-2 journalctl --lines 20 --unit cx-backup)"
 }
 
-@test "upgrade: under load no message is lost or done twice, nobody is notified, and afterwards every unit and timer is active" {
+@test "upgrade: under load no message is lost, no message or job is done twice, nobody is notified, and afterwards every unit and timer is active" {
     local name units
     cd "$BATS_TEST_TMPDIR"
-    deploy_ledgers >&2
     on node-1 cx-ca issue --operator load --role operator --output /root/load >&2
     cp "$MACHINES"/node-1/root/load/* .
     : >accepted
     start_outside load /usr/bin/python3 "$CX_ROOT/test/journeys/send_messages.py" "$PWD" pinned-{1,2,3} roaming
     go_on
 
-    for name in node-{3,2,1}; do
-        active_timers "$name" >"timers.$name"
-        [[ -z ${CX_UPGRADE_FROM-} ]] || follow "$name" doc/upgrading.md "By hand" >&2
-    done
-    if [[ -z ${CX_UPGRADE_FROM-} ]]; then
-        follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
-        assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
-    fi
+    for name in node-{1,2,3}; do active_timers "$name" >"timers.$name"; done
+    follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 900 & --canary-duration 5s --batch-delay 0s/' >&2
+    assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
     go_on
     touch stop
     wait_until 120 test -e summary
@@ -183,6 +215,9 @@ active_timers() {
     echo "# $(<summary); $(ledgers | wc -l) in the agents' ledgers" >&3
     assert_equal "$(ledgers | uniq -d)" ""
     assert_equal "$(jq .given_up summary)" 0
+    is_in_state node-2 tomorrow delayed
+    set_job_schedule @yearly
+    assert_equal "$(list_imports | uniq -d)" ""
     assert_serving "$NEW" "$NEW" "$NEW"
     for name in node-{1,2,3}; do
         mapfile -t units < <(on "$name" systemctl list-unit-files --no-legend 'cx-*.timer' 'caxton*.timer' | cut -d' ' -f1)
@@ -191,6 +226,7 @@ active_timers() {
         assert_equal "$name: $(on "$name" systemctl is-active "${units[@]}" | sort -u | xargs)" "$name: active"
         assert_equal "$(comm -23 "timers.$name" <(active_timers "$name"))" ""
         assert_no_failed_unit "$name"
+        assert_watched "$name"
         assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
     done
     assert_equal "$(notifications)" ""
@@ -209,7 +245,6 @@ make_next() {
 }
 
 @test "upgrade: a dry run changes nothing, and a host goes back by itself when its node does not start or stays down" {
-    need_last_release
     make_next '/^ExecStart=/i ExecStartPre=/bin/sh -c "test ! -e /etc/sick || { echo sick >&2; sleep 1; false; }"'
     run -1 --separate-stderr upgrade --to "$NEXT" --dry-run
     assert_regex "$stderr" "apt offers no cx $NEXT"
@@ -231,10 +266,7 @@ make_next() {
     on node-3 rm /etc/sick
 }
 
-@test "upgrade: from a .deb, killed while it waits for dpkg, it resumes; a host leaves /opt/caxton; --rollback takes all back" {
-    need_last_release
-    as_user node-2 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW
-        sudo caxton release rollback; test ! -e /opt/caxton/current; sudo caxton release rollback --restart; test -e /opt/caxton/current" >&2
+@test "upgrade: from a .deb, killed while it waits for dpkg, it resumes" {
     upgrade_until monitor_canary_24h --to "$NEXT" --package next --canary node-2 --canary-duration 2s --backup-command none
     on node-3 systemd-run --unit locker python3 -c 'import fcntl, time; file = open("/var/lib/dpkg/lock-frontend", "w")
 fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
@@ -246,16 +278,10 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     run -0 upgrade --resume
     assert_serving "$NEXT" "$NEXT" "$NEXT"
     assert_regex "$(on node-2 dpkg-query -W cx)" "deb$(cut -d. -f1 "$MACHINES/node-2/etc/debian_version")"
-    [[ ! -L $MACHINES/node-2/opt/caxton/current ]]
-
-    run -0 upgrade --rollback
-    assert_serving "$NEW" "$NEW" "$NEW"
-    assert_equal "$(package_on node-1)" "ii $NEW"
 }
 
 @test "upgrade: with the package installed beforehand there is no way back, and a canary that crashes stays in service" {
     local name
-    need_last_release
     new_machines --empty node-4 node-5
     truncate -s 0 "$MACHINES"/node-{4,5}/etc/apt/sources.list
     install_package_of "$(release_commit last)" node-4 node-5
@@ -272,23 +298,45 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     for name in node-{4,5}; do power_off "$name"; done
 }
 
-@test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release" {
-    need_last_release
+@test "upgrade: a host that runs a release in /opt/caxton keeps it, and the run names the step that leaves it" {
+    local step="sudo caxton release activate package --restart"
     new_machines --empty node-6
     install_package_of "$(release_commit last)" node-6
     as_user node-6 'sudo caxton bootstrap; mkdir both; cp cx_new.deb both; sudo cp /root/old.deb both/cx_old.deb' >&2
+    as_user node-6 "dpkg-deb -x both/cx_old.deb tree; sudo caxton release install tree --run-unsigned
+        sudo caxton release activate $OLD --restart; sudo /opt/caxton/current/bin/caxton maintenance schedule --yes" >&2
+
+    at=node-6 run -1 --separate-stderr upgrade --to "$NEW" --package both
+
+    assert_regex "$stderr" "$step"
+    assert_equal "$(package_on node-6) $(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "ii $OLD $OLD active"
+    run -0 on node-6 dpkg --verify cx
+    refute_output --partial /usr/bin
+    as_user node-6 "$step" >&2
+    run -1 on node-6 grep -r /opt/caxton /etc/systemd/system
+}
+
+@test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release only if that reads its data" {
+    local queues=$MACHINES/node-6/var/lib/caxton/queues.db schema
     on node-6 install -D -m 644 /dev/stdin /run/systemd/system/cx-node.service.d/slow.conf <<<$'[Service]\nExecStartPre=sleep 35'
 
     follow node-6 doc/upgrading.md "Upgrade" 2 's/--package .*/--package both --canary-duration 1s --timeout 10m/' >&2
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
     on node-6 rm /run/systemd/system/cx-node.service.d/slow.conf
+
+    schema=$(sqlite3 "$queues" 'PRAGMA user_version')
+    sqlite3 "$queues" 'PRAGMA user_version = 99'
+    at=node-6 run -1 --separate-stderr upgrade --rollback
+    assert_regex "$stderr" "can't be rolled back.*queues.db has schema 99"
+    assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
+    sqlite3 "$queues" "PRAGMA user_version = $schema"
+
     at=node-6 run -0 upgrade --rollback
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$OLD active"
     on node-6 systemctl is-active cx-ca-serve
 }
 
 @test "upgrade: Ansible's cx_upgrade_to brings a host of the last release to the package of apt" {
-    need_last_release
     need ansible-playbook ssh-keygen
     begin_controller
     start_sshd node-6
@@ -302,70 +350,9 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     power_off node-6
 }
 
-times_paged() { # SERVICE
-    jq -s --arg name "$1" '[.[].body.alerts[] | select(.status == "firing" and .name == "service_down" and .subject == $name)] | length' \
-        "$HOOKED/received"
-}
-
-is_paged() {
-    (($(times_paged "$1") > 0))
-}
-
-# break_services WORD: four on each host, so that every watcher has some of the alerts to send.
-break_services() {
-    local path
-    for path in "$MACHINES"/node-{1,2,3}/etc/caxton/services; do
-        path=$path/$1-$(basename "${path%/etc/*}")
-        tee "$path"-{a,b,c,d}.yaml <<<'{ready_within: 1s, checks: {port: {tcp: "127.0.0.1:1"}}}' >/dev/null
-    done
-}
-
-# assert_paged_once WORD…
-assert_paged_once() {
-    local word service
-    for word; do
-        for service in "$word"-node-{1,2,3}-{a,b,c,d}; do
-            wait_until 120 is_paged "$service"
-            assert_equal "$service $(times_paged "$service")" "$service 1"
-        done
-    done
-}
-
-need_release_without_settings() {
-    [[ ! -e $BATS_FILE_TMPDIR/had-settings ]] || CI="" skip "that release has opted in at its bootstrap: CX_UPGRADE_FROM=$(release_commit 0.2.0)"
-}
-
-@test "upgrade: the local policies count as before, and bootstrap opts nothing in and makes no owner" {
-    need_release_without_settings
-    as_user node-1 'sudo caxton bootstrap' >&2
-    as_user node-2 'sudo caxton bootstrap' >&2
-    break_services before
-
-    assert_paged_once before
-    run ! ls "$MACHINES"/node-*/var/lib/caxton-settings/trust/ca.crt
-    run --separate-stderr as_user node-1 'sudo cx-config apply /usr/share/cx/starter'
-    assert_failure 77
-}
-
-@test "upgrade: the hosts opt in one after another, and no alert is lost meanwhile" {
-    local fingerprint name
-    need_release_without_settings
-    fingerprint=$(follow node-1 doc/reference/settings.md "Opt in a cluster" | jq -r '.fingerprint_sha256 // empty')
-    for name in node-{2,3,1}; do
-        break_services "at${name#node-}"
-        follow "$name" doc/reference/settings.md "Opt in a cluster" 2 "s/FINGERPRINT/$fingerprint/" >&2
-        assert_paged_once "at${name#node-}"
-    done
-    break_services after
-
-    assert_paged_once after at{1,2,3} before
-    run -0 --separate-stderr as_user node-1 'sudo cx-config status'
-    assert_json '[.hosts[] | [.version, .overrides]] | unique' '[[1,[]]]'
-}
-
-@test "upgrade: timers that the old package took away with it come back with the new one" {
-    on node-3 dpkg --install /root/old.deb >&2
-    on node-3 dpkg --remove cx >&2
+@test "upgrade: timers that a package before 0.3.0 took away without a note come back with the new one" {
+    "$CX_ROOT/test/other-version" "$PACKAGE" 0.2.0 "$MACHINES/node-3/root/older.deb"
+    on node-3 bash -ec 'dpkg --install /root/older.deb; dpkg --remove cx; rm -r /var/lib/cx-package' >&2
     assert_equal "$(active_timers node-3)" ""
 
     follow node-3 doc/install.md "Uninstall" 2 >&2
