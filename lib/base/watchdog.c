@@ -7,20 +7,20 @@
 
 enum { FEEDS_PER_LIMIT = 10, INTERVAL_MAX_MS = 60 * 1000 };
 
-/* Returns 0 unless the variable is a positive number below max. One that overflows reads as INT64_MAX. */
+/* Returns 0 unless the variable is a number from 1 to max. */
 static int64_t read_number(const char *variable, int64_t max)
 {
     const char *text = getenv(variable);
     char *end = NULL;
     int64_t number = text != NULL ? strtoll(text, &end, 10) : 0;
 
-    return number > 0 && number < max && *end == '\0' ? number : 0;
+    return number > 0 && number <= max && *end == '\0' ? number : 0;
 }
 
 cx_watchdog cx_watchdog_start(void)
 {
     int64_t pid = read_number("WATCHDOG_PID", INT32_MAX);
-    int64_t limit_ms = read_number("WATCHDOG_USEC", INT64_MAX) / 1000;
+    int64_t limit_ms = read_number("WATCHDOG_USEC", INT64_MAX - 1) / 1000; /* not an overflow */
 
     if (limit_ms < FEEDS_PER_LIMIT || (pid != 0 && pid != getpid()))
         return (cx_watchdog){.interval_ms = -1};
