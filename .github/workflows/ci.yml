@@ -1,5 +1,5 @@
-# Runs `scripts/test ci` for a push and a pull request. At night and on request, it runs the release check, and each stage of
-# `scripts/test night` on a runner of its own.
+# Runs `scripts/test ci` for a push and a pull request. At night and on request, it runs each part of the release check, and
+# each stage of `scripts/test night`, on a runner of its own.
 name: ci
 
 on:
@@ -31,12 +31,12 @@ jobs:
           runs='[{"tier": "ci"}]'
           if [[ $GITHUB_EVENT_NAME == schedule || $GITHUB_EVENT_NAME == workflow_dispatch ]]; then
             stages=$(scripts/test --list night)
-            runs=$(grep -v '^setup\|^build$' <<<"$stages" | jq -Rnc '[{tier: "release"}, {tier: "night", stage: inputs}]')
+            runs=$(grep -v '^setup\|^build$' <<<"$stages" | jq -Rnc '[{tier: "release", word: "--part=\(1, 2)/2"}, {tier: "night", word: inputs}]')
           fi
           echo "runs=$runs" >>"$GITHUB_OUTPUT"
 
   test:
-    name: ${{ matrix.tier }} ${{ matrix.stage }}
+    name: ${{ matrix.tier }} ${{ matrix.word }}
     needs: plan
     runs-on: ubuntu-24.04
     strategy:
@@ -45,13 +45,13 @@ jobs:
         include: ${{ fromJSON(needs.plan.outputs.runs) }}
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0, persist-credentials: false} # tests build earlier releases from the history
+        with: {fetch-depth: 0, persist-credentials: false} # tests build the last release from the history
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none, post-cleanup: none}
-      - run: .github/test-in-debian "$TIER" ${STAGE:+"$STAGE"}
+      - run: .github/test-in-debian "$TIER" ${WORD:+"$WORD"}
         env:
           TIER: ${{ matrix.tier }}
-          STAGE: ${{ matrix.stage }}
+          WORD: ${{ matrix.word }}
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: {name: "${{ matrix.tier }}-${{ matrix.stage }}", path: logs.tar.gz}
+        with: {name: "${{ matrix.tier }}-${{ strategy.job-index }}", path: logs.tar.gz}

@@ -178,7 +178,8 @@ hour_has_a_minute_left() {
 type_section() {
     local commands
     commands=$(awk -v heading="### $1" '/^#/ {is_in = $0 == heading} /^```/ {is_shell = $0 == "```sh"; next} is_in && is_shell' \
-        "$CX_ROOT"/doc/{backup-storage,reference/backups}.md | sed "s/123456789012//; s/LocationConstraint=eu-central-1/LocationConstraint=default/
+        "$CX_ROOT/doc/backup-storage.md" "$CX_ROOT/doc/reference/backups.md" |
+        sed "s/123456789012//; s/LocationConstraint=eu-central-1/LocationConstraint=default/
             s|region: eu-central-1|&, endpoint: '$AWS_ENDPOINT_URL'|; s/^sudo //; s|^aws |&--endpoint-url $AWS_ENDPOINT_URL |; ${2-}")
     [[ $commands ]] && bash -euc "$commands"
 }

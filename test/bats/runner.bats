@@ -7,7 +7,7 @@ load common
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
     mkdir -p tree/test/{bats,journeys,compat,services}
-    (cd "$CX_ROOT" && cp --parents .gitignore scripts/{test,sources} test/bats/{common,runner}.bash "$BATS_TEST_TMPDIR/tree")
+    (cd "$CX_ROOT" && cp --parents .gitignore scripts/{test,test-*,sources} test/bats/{common,runner}.bash "$BATS_TEST_TMPDIR/tree")
     cd tree || return
     echo 'all:' >Makefile
 }
@@ -146,10 +146,9 @@ ok 2 second # skip needs a lighthouse"
 # make_other_stages_pass: so a whole tier can run.
 make_other_stages_pass() {
     local program
-    for program in scripts/setup build/{ruff/bin/ruff,actionlint/bin/actionlint} test/chaos/chaos; do
+    for program in scripts/setup build/{ruff/bin/ruff,actionlint/bin/actionlint}; do
         install -D /dev/stdin "$program" <<<'#!/bin/sh'
     done
-    install -D /dev/stdin test/life/journey <<<$'#!/bin/sh\necho no machines'
     echo 'all layers lint style fuzz:' >Makefile
 }
 
@@ -194,7 +193,7 @@ noting() {
 
     run -1 apart "PATH=$PWD/stubs:$PATH" scripts/test journeys
 
-    assert_line --partial "test/journeys/far.bats: it could not be run"
+    assert_line --partial "not ok - test/journeys/far.bats: exit status 1"
 }
 
 @test "a journey has passed also when its process id is used again before the last one ends" {
@@ -218,27 +217,79 @@ noting() {
 @test "journeys begin with the longest, and one that the table lacks counts as longer" {
     local name
     for name in brief long new; do write_tests "journeys/$name" "$(noting "$name")"; done
-    printf '%s\n' '# seconds' 'long 900 50' 'brief 10 5' >test/journeys/times.txt
+    printf '%s\n' '# seconds' 'journeys/long 900 500' 'journeys/brief 10 5' >test/times.txt
 
     run -0 apart taskset --cpu-list "$(taskset --cpu-list --pid $$ | grep -oE '[0-9]+$')" env CX_TEST_JOBS=1 scripts/test journeys
 
     assert_equal "$(xargs <../ran)" "new long brief"
 }
 
-@test "a release check goes on where it has stopped, unless the product has changed" {
+@test "a journey that mostly waits takes no place from the others" {
+    write_tests journeys/idle '@test "idle" { wait_until 60 test -e ../busy-ran; }'
+    write_tests journeys/busy '@test "busy" { touch ../busy-ran; }'
+    printf '%s\n' 'journeys/idle 900 50' 'journeys/busy 10 5' >test/times.txt
+
+    run -0 apart CX_TEST_JOBS=1 scripts/test journeys
+
+    assert_line --regexp '^journeys +2 passed'
+}
+
+@test "a release check runs again only what has failed, and what a changed program, helper or page can affect" {
     make_other_stages_pass
-    write_tests bats/early "$(noting early)"
+    mkdir doc
+    echo 'A sentence.' | tee doc/{typed,other}.md
+    echo 'page=doc/typed.md' >test/journeys/typing.bash
+    write_tests bats/tool '# see doc/typed.md' "$(noting tool)"
+    write_tests journeys/typing 'load typing' "$(noting typing)"
     write_tests journeys/late '@test "late" { false; }'
     run -1 apart scripts/test release
-    echo 'int changed;' >product.c
-    run -1 apart scripts/test release
-    assert_equal "$(xargs <../ran)" "early early"
 
     write_tests journeys/late "$(noting late)"
     assert_runs "late" release
-
     assert_line --regexp '^tools +1 passed +0 failed'
-    [[ ! -e build/passed ]]
+    echo 'Another one.' >>doc/other.md
+    assert_runs "" release
+    echo 'Another one.' >>doc/typed.md
+    assert_runs "typing" release
+    echo 'changed=true' >>test/journeys/typing.bash
+    assert_equal "$(apart scripts/test --list release --part 1/1 2>/dev/null | xargs)" "lint style journeys/typing"
+    echo 'int changed;' >product.c
+    assert_runs "late tool typing" release
+}
+
+@test "the parts of a release check have each file once, and even shares of the recorded time" {
+    local name
+    make_other_stages_pass
+    for name in journeys/{large,medium,small} bats/new; do write_tests "$name" "$(noting "${name#*/}")"; done
+    printf '%s\n' 'preparation 60 0' {unit,sanitize-unit,fuzz,lint,style,older,ubuntu}' 0 0' \
+        journeys/{'large 600 1080','medium 600 700','small 600 280'} >test/times.txt
+
+    assert_runs "large" release --part 1/2
+    assert_line --partial "planned at 11 minutes"
+    assert_line --partial "The budget: 85 minutes"
+    assert_runs "medium new small" release --part 2/2
+    assert_line "test/times.txt has no row for: bats/new"
+
+    run -64 apart scripts/test release --part 3/2
+    run -64 apart scripts/test ci --part 1/2
+    echo 'journeys/small many' >>test/times.txt
+    run -1 apart scripts/test release --part 1/2
+    assert_output --partial test/times.txt:12
+}
+
+@test "a test depends on the files and pages that it names, also through other files, and all depend on a file that none names" {
+    mkdir -p doc test/journeys/parts
+    touch doc/{a,b}.md test/journeys/parts/{one,two} test/unnamed.txt
+    echo 'import reader' >test/judge.py
+    echo 'open("doc/a.md")' >test/reader.py
+    write_tests journeys/named '"$CX_ROOT/test/judge.py" "$BATS_TEST_DIRNAME/parts/$part"'
+    write_tests journeys/computed 'cat "doc/$guide.md"'
+
+    run -0 scripts/test-inputs --explain <<<$'named test/journeys/named.bats\ncomputed test/journeys/computed.bats'
+
+    assert_line "all test/unnamed.txt"
+    assert_line "named $(echo doc/a.md test/bats/{common,runner}.bash test/journeys/{named.bats,parts/{one,two}} test/{judge,reader}.py)"
+    assert_line --partial "computed doc/a.md doc/b.md test/"
 }
 
 @test "jq -e fails on no input, with every version of jq, and is otherwise unchanged" {
