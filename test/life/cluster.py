@@ -264,8 +264,7 @@ class Cluster:
                 file.unlink(missing_ok=True)
 
     def make_kit(self):
-        # A plan may begin with the last release, which has no word for the kit.
-        first_time = machines.block("doc/reference/recovery.md", "The kit").strip().replace("caxton backup", "cx-backup")
+        first_time = machines.block("doc/reference/recovery.md", "The kit").strip()
         again = f"{first_time.splitlines()[-1]} --from recovery-kit.age"
         self.kit = self.run_with_kit(again if self.kit else first_time, self.hosts[self.ca_host])
 

@@ -22,8 +22,8 @@ Written by the workload, never by cx. accepted and done are the ledgers of test/
 What cx has said:
   notices    {name, subject, status, severity, since, watcher, message}   at the receiver
   refusals   {}                                 the receiver was away when a notice came
-  statuses   {healthy, failing, recoverable, advice}   healthy is null without an answer; advice is null in release 0.3.0
-  ending     {status, release, versions, leftovers, reported}   after the advice; reported: planned times whose run is listed as not ok
+  statuses   {healthy, failing, recoverable, advice}   healthy is null without an answer
+  ending     {status, versions, leftovers, reported}   after the advice; reported: planned times whose run is listed as not ok
 """
 import collections
 import contextlib

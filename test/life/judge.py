@@ -29,7 +29,6 @@ RECEIVER_SECONDS = 300  # a receiver that has refused is tried again every few m
 LATE_JOB_SECONDS = 200  # a planned time without a run is critical after 3 minutes
 DUMP_SECONDS = 30  # from the begin of a backup to its dump, at most
 BEAT_SECONDS = 15  # a job that is silent for longer has ended
-RELEASE_WITHOUT_ADVICE = "0.3.0"
 PERIODS = {"chores.tick": 60, "chores.import": 180}  # settings/services/chores.yaml
 
 UNUSABLE = {"off", "node", "cut", "disk"}  # effects by which a node may fail its work
@@ -367,8 +366,6 @@ def find_bad_ending(ledgers):
         status, at = ending["status"], ending["at"]
         if status["healthy"] is None:
             yield Finding("advice", with_context("no_status", ledgers, 0, at), at, "`caxton status` answers on no host")
-        if status["advice"] is None and not status["healthy"] and ending["release"] == RELEASE_WITHOUT_ADVICE:
-            continue
         if status["healthy"] and not status["recoverable"]:
             yield Finding("advice", with_context("recoverable", ledgers, 0, at), at, "all is healthy, and no host is recoverable")
         for check in status["failing"]:

@@ -44,9 +44,9 @@ def edit_settings(cluster):
 
 
 def close_ports(cluster):
-    """Only on a lone host, and with a release that can."""
+    """Only on a lone host."""
     first = cluster.hosts[cluster.ca_host]
-    if len(cluster.hosts) > 1 or cluster.joining or cluster.is_half_upgraded or "--close-ports" not in first.machine.as_user("caxton setup --help || true").out:
+    if len(cluster.hosts) > 1 or cluster.joining or cluster.is_half_upgraded:
         return
     with cluster.history.trouble("maintenance", "close_ports", first.name):
         cluster.run("""sudo caxton setup --close-ports && ! sudo ss -Hlntup | grep '"cx-' | grep -v ' 127.0.0.1:'""")
@@ -174,8 +174,6 @@ def back_up(cluster):
 
 def add_local_service(cluster, host, name, description, install):
     """With its first backup, and one of the node, which has the description."""
-    if cluster.is_half_upgraded or "resume" not in host.machine.as_user("cx-backup --help").check().out:
-        raise Skipped("the running release may lack the keys of that description")
     host.machine.write(f"/srv/{name}/first", "first")
     host.machine.as_root(install).check()
     host.machine.write(f"/etc/caxton/services/{name}.yaml", f"user: root\n{description}")
@@ -198,8 +196,6 @@ def back_up_stopped(cluster, host, seconds, how):
 @operator(costs=25, owns="the album", cut=[0, 1])
 def restore_album(cluster, host, cut):
     """Some photos are spoiled or lost, and come back. With `cut`, the first try is killed."""
-    if "--database" not in host.machine.as_user("cx-restore run --help").check().out:
-        raise Skipped("the running release fetches every file")
     add_local_service(cluster, host, "album", "backup: {paths: [/srv/album]}\n",
                       "cd /srv/album && for n in 1 2 3 4 5 6; do head -c 1M /dev/urandom >$n.jpg; done && sha256sum * >/srv/album.sums")
     host.machine.as_root("cd /srv/album && rm 1.jpg 2.jpg 3.jpg && echo spoiled >4.jpg").check()
@@ -212,8 +208,6 @@ def restore_album(cluster, host, cut):
 @operator(costs=25, owns="the gallery")
 def restore_directory(cluster, host):
     """A directory whose parts are in two backups is lost. One restore brings all back."""
-    if "--all-names" not in host.machine.as_user("cx-backup diff --help").check().out:
-        raise Skipped("the running release looks a path up in one backup")
     for name in ["prints", "slides"]:
         add_local_service(cluster, host, name, f"backup: {{paths: [/srv/gallery/{name}]}}\n",
                           f"date | install -D /dev/stdin /srv/gallery/{name}/1.jpg")
@@ -224,8 +218,6 @@ def restore_directory(cluster, host):
 @operator(costs=25, owns="the gallery")
 def undo_deploy(cluster, host):
     """A deploy changes two directories. One restore undoes it, and the command in its result brings it back."""
-    if "--take-back" not in host.machine.as_user("cx-restore run --help").check().out:
-        raise Skipped("the running release takes no restore back")
     for name in ["code", "theme"]:
         add_local_service(cluster, host, name, f"backup: {{paths: [/srv/site/{name}]}}\n", f"date | install -D /dev/stdin /srv/site/{name}/saved")
     host.machine.as_root("date | tee /srv/site/code/added /srv/site/theme/added").check()
@@ -260,8 +252,6 @@ def new_kit(cluster):
 def set_up_again(cluster, ports):
     """The same receiver, and the kit once more. The judge would miss whatever else the settings lost."""
     host = cluster.hosts[cluster.ca_host]
-    if "--notify-file" not in host.machine.as_user("caxton setup --help || true").check().out:
-        raise Skipped("this release has no setup")
     if ports == "closed":
         close_ports(cluster)
     cluster.kit = cluster.run_with_kit(f"echo http://{machines.OUTSIDE}:8000/page | sudo caxton setup --yes --notify-file - {KIT}", host)
@@ -312,11 +302,10 @@ def take_over(cluster, host):
 @operator(costs=150, owns="host", must_finish=True, end=["finished", "undone", "taken_back"])
 def move(cluster, host, end):
     """The host hands over to a bare machine. Nothing excuses a page for that, or the loss of a row or a message."""
-    help_text = host.machine.as_user("caxton move --help || true").check().out
-    if cluster.is_half_upgraded or "--hand-over" not in help_text:
-        raise Skipped("the running release has no move")
-    if end == "taken_back" and not host.move and (len(cluster.hosts) > 1 or cluster.joining or "--take-back" not in help_text):
-        raise Skipped("only a lone host takes a finished move back, and only since 0.7.0")
+    if cluster.is_half_upgraded:
+        raise Skipped("the upgrade is unfinished")
+    if end == "taken_back" and not host.move and (len(cluster.hosts) > 1 or cluster.joining):
+        raise Skipped("only a lone host takes a finished move back")
     cluster.move(host, end)
 
 
@@ -325,8 +314,6 @@ def rehearse(cluster, host):
     """The spare reaches all hosts and the books, so the judge would see its pages, jobs and agents, and what it did to the backups."""
     spare = Host("spare", cluster.new_machine(host.name))
     try:
-        if "--rehearse" not in spare.machine.as_user("caxton recover --help").out:
-            raise Skipped("this release can't rehearse")
         cluster.run_with_kit(f"sudo caxton recover --rehearse {KIT} --node-id {host.name} --yes", spare)
     finally:
         spare.machine.power_off()

@@ -7,7 +7,7 @@ an operator after so many seconds, or when the command prints that text. The oth
 (`life --kinds`). The first value is the default, and `seconds` takes any number.
 `last_loss` is the host that is destroyed in the end, if cx calls it recoverable; otherwise another one is. Default: the last.
 A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: the rule and cause by which
-it fails while cx has that fault, as release 0.3.0 has. Where the timing decides, ` or ` joins several.
+it fails while cx has that fault. Where the timing decides, ` or ` joins several.
 """
 import importlib
 import json

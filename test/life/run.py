@@ -38,8 +38,6 @@ def follow_advice(cluster):
     """Types what `caxton status` prints, until that is healthy. Returns the last status."""
     deadline, tries = time.monotonic() + ADVICE_SECONDS, collections.Counter()
     while not (status := cluster.status())["healthy"] and time.monotonic() < deadline:
-        if status["healthy"] is not None and status["advice"] is None and status["recoverable"]:
-            break  # release 0.3.0
         time.sleep(10)  # what is about to end by itself needs no command
         for advice in take_advice(status["advice"] or [], cluster.status()["advice"] or [], tries):
             type_advice(cluster, advice)
@@ -84,8 +82,7 @@ def note_ending(cluster):
         leftovers = [each for each in find_leftovers(cluster) if each in leftovers]
     runs = cluster.ask("caxton runs chores --limit 9999")
     cluster.history.write(
-        "ending", status=status, release=cluster.hosts[cluster.ca_host].machine.as_root("dpkg-query -W -f '${Version}' cx").out,
-        leftovers=leftovers,
+        "ending", status=status, leftovers=leftovers,
         versions={host.name: load.ask(host.machine.address, "/")[1].get("version") for host in cluster.living()},
         reported=runs and [[run["name"], outside.seconds_of(run["planned_at"])] for run in runs["runs"]
                            if run.get("planned_at") and run["status"] not in ["ok", "running"]])

@@ -69,7 +69,7 @@ def status(*failing, advice=()):
 
 
 def ending(time=150, **fields):
-    return at(time, "ending", **{"status": status(), "release": "0.4.0", "versions": {"a": "1", "b": "1"}, "leftovers": [], "reported": [], **fields})
+    return at(time, "ending", **{"status": status(), "versions": {"a": "1", "b": "1"}, "leftovers": [], "reported": [], **fields})
 
 
 def framed(records):
@@ -154,7 +154,7 @@ TABLE = [
     ("changes request_fails with deploy", step(200, 300, "deploy") + upload(210, "x", "failed"),
      [step(200, 300, "deploy") + upload(210, "x", "unknown"), trouble(200, 220, "service", "stopped_shop") + upload(210, "x", "failed")]),
     ("changes send_fails with restart", step(200, 300, "restart") + FAILED_SEND, [trouble(200, 220, "cut", "cut") + FAILED_SEND]),
-    ("advice backup", ending(status=status("backup", advice=None)), [ending(), ending(status=status("backup", advice=None), release="0.3.0")]),
+    ("advice backup", ending(status=status("backup", advice=None)), [ending()]),
     ("leftovers silence", ending(leftovers=[["silence", "b"]]), [ending()]),
 ]
 
