@@ -15,7 +15,6 @@ LEAD_LINES = 5
 LINK = re.compile(r'(?:\]\(|\bsrc(?:set)?=")(?![a-z]+:)([^)"\s]+)')
 HINT = re.compile(r"\bdoc/(?:cx/doc/)?((?:[\w-]+/)?[\w-]+\.md(?:#[\w-]+)?)")
 COMMENT = re.compile(r"(?ms)(?:^|(?<=\s))(?:/\*\s.*?\*/|#(?: [^\n]*)?$)")
-POINTER = re.compile(r"This page has moved to \[\S+\]\(\S+\)\.\n")
 
 
 def read_prose(page):
@@ -43,11 +42,6 @@ def list_pages(text):
     return {INDEX.parent / link.partition("#")[0] for link in LINK.findall(text) if ".md" in link}
 
 
-def is_pointer(page):
-    """A page that has moved leaves one line behind, if the messages of a release name it."""
-    return page.suffix == ".md" and page.is_file() and bool(POINTER.fullmatch(page.read_text("utf-8")))
-
-
 def read_source(source):
     """Joins the parts of a string of C that goes on in the next line."""
     text = source.read_text("utf-8", "replace")
@@ -58,11 +52,9 @@ def check_links():
     for page in find_files("*.md", "doc/**/*.md", "runbooks/*.md"):
         links = LINK.findall(re.sub(r"`[^`\n]*`", "", read_prose(page)))
         yield from (f"{page}: broken link {link}" for link in links if not resolves(page, link))
-        yield from (f"{page}: {link} has moved" for link in links if is_pointer(page.parent / link.partition("#")[0]))
     for source in find_files("lib/**/*", "tools/**/*", "libexec/**/*", "runbooks/*", "share/**/*", "scripts/demo"):
         links = HINT.findall(read_source(source))
         yield from (f"{source}: broken link doc/{link}" for link in links if not resolves(INDEX, link))
-        yield from (f"{source}: doc/{link} has moved" for link in links if is_pointer(INDEX.parent / link.partition("#")[0]))
 
 
 def check_messages():
@@ -77,7 +69,7 @@ def check_messages():
 
 def check_index():
     listed = list_pages(read_prose(INDEX)) | {INDEX}
-    yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed and not is_pointer(page))
+    yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed)
 
 
 def check_programs():

@@ -157,14 +157,12 @@ takes_commands() {
     printf '%s\n' '# Manual' '## Start' '[a](a.md#its-a-b) [b](a.md#code) [c](c.md)' '## Reference' >doc/README.md
     printf '%s\n' "# It's \`a\`, b" '```' '# code' '```' 'Since 0.1.0.' {1..1200} >doc/a.md
     echo '[a](../a.md)' >doc/reference/b.md
-    echo 'This page has moved to [reference/b.md](reference/b.md).' >doc/b.md
-    printf '%s\n' '"see /usr/share/doc/cx/doc/a.md#gone"' '/* doc/a.md, doc/b.md */' 'hint("see a.md");' '"see /usr/share/doc/cx/"' '"doc/a.md"' >lib/a.c
+    printf '%s\n' '"see /usr/share/doc/cx/doc/a.md#gone"' '/* doc/a.md */' 'hint("see a.md");' '"see /usr/share/doc/cx/"' '"doc/a.md"' >lib/a.c
     printf '%s\n' '## 0.1.0' '- '{1..5} '### Other' '- a' '## 0.1.0, again' '### Fixed' '- b' "- $(seq -s ' ' 60)" '## Unreleased' >CHANGELOG.md
     run -1 "$CX_ROOT/test/manual.py" .
     assert_output "doc/README.md: broken link a.md#code
 doc/README.md: broken link c.md
 lib/a.c: broken link doc/a.md#gone
-lib/a.c: doc/b.md has moved
 lib/a.c: a message names a.md without /usr/share/doc/cx/doc/
 doc/reference/b.md: not in doc/README.md
 doc/a.md: 1210 words, over 1200

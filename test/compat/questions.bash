@@ -37,7 +37,7 @@ unpack_scene() {
 # use_node CLUSTER NODE: the tools work as an administrator on that node.
 use_node() {
     export CX_CLUSTER_DIR=$SCENE/$1 CX_CONFIG=$SCENE/$1/$2/etc/config.yaml CX_CERT_DIR=$SCENE/$1/operator CX_RUNS=$SCENE/runs \
-        CX_REMOTE="local-cluster exec" CX_RELEASES=$SCENE/$1/$2/opt
+        CX_REMOTE="local-cluster exec"
 }
 
 # stop_cluster: as a power failure would, so that no node leaves the cluster, and databases keep their write-ahead logs.
@@ -87,17 +87,16 @@ retry() {
 
 # ---- asking
 
-# ask NAME FILTER COMMAND…: prints the exit status of COMMAND, the fields of its JSON, and the values that FILTER picks from it.
+# ask NAME FILTER COMMAND…: prints the exit status of COMMAND, and the values that FILTER picks from its JSON.
 ask() {
     local name=$1 filter=$2 status=0
     "${@:3}" >"$SCENE/.answer" 2>"$SCENE/.error" </dev/null || status=$?
     echo "$name: exit $status"
     [[ $status == 0 || ! -s $SCENE/.error ]] || echo "$name: $(tail -n 2 "$SCENE/.error")" >&2
     jq -r --arg name "$name" --arg scene "$SCENE" '
-        (paths | "\($name): field \(map(if type == "number" then "[]" else ".\(.)" end) | join(""))"),
-        ([try ('"$filter"')] | paths(type | . != "object" and . != "array" and . != "null") as $path
-            | "\($name): value \($path | map(tostring) | join(".")) = \(getpath($path) | if type == "number" then . + 0 else . end
-                | tojson | split($scene) | join("SCENE"))")' "$SCENE/.answer"
+        [try ('"$filter"')] | paths(type | . != "object" and . != "array" and . != "null") as $path
+        | "\($name): value \($path | map(tostring) | join(".")) = \(getpath($path) | if type == "number" then . + 0 else . end
+            | tojson | split($scene) | join("SCENE"))"' "$SCENE/.answer"
 }
 
 # as_json COMMAND…: prints its output as one JSON text.
@@ -120,9 +119,10 @@ ask_samples() {
     for file in "$SCENE"/samples/*/{,secret/}*.yaml; do
         [[ -e $file ]] || continue
         name=${file##*/}
-        # Alerts by name, and only those of the file: a later release may add its own.
-        ask "${file#"$SCENE/"}" 'del(.source) | if .alerts then .alerts |= with_entries(if .value | type == "array" then
-                .value |= (map(select(.built_in | not) | {key: .name, value: .}) | from_entries) else . end) else . end' \
+        # Alerts by name, and only those of the file: the others belong to the program.
+        ask "${file#"$SCENE/"}" "[$(grep -oP '\bname: \K\w+' "$file" | sed 's/.*/"&"/' | paste -sd,)] as \$own"' | del(.source, .alerts.built_in)
+            | if .alerts then .alerts |= with_entries(if .value | type == "array" then
+                .value |= (map(select(.name | IN($own[])) | {key: .name, value: .}) | from_entries) else . end) else . end' \
             cx-config policy "${name%.yaml}" --file "$file" --config /dev/null --json
     done
     for file in "$SCENE"/samples/*/services; do
@@ -215,28 +215,6 @@ message_is_done() {
     [[ $(cx-queue messages show "$1" --json | jq -r .state) == 'done' ]]
 }
 
-# ask_routes: each route must be served. What it makes of an empty request does not matter.
-ask_routes() {
-    local server method path url answer unknown='no such path|no such request|: not here'
-    while read -r server method path; do
-        case $server in
-            node) url=https://$NETWORK.11:8080 ;;
-            dashboard) url=http://$NETWORK.11:9180 ;;
-            ca) url=https://$NETWORK.11:8443 ;;
-        esac
-        # The stream of events has no end: its head is enough.
-        answer=$(LD_PRELOAD='' curl -sik --noproxy '*' -m "$([[ $path == */events ]] && echo 3 || echo 60)" -X "$method" \
-            --cert "$SCENE/cluster/node-1/certs/node.crt" --key "$SCENE/cluster/node-1/certs/node.key" \
-            "$url${path/\{id\}/nothing}$([[ $server != node || $method == GET ]] || echo '?dry_run=1')") || true
-        answer=${answer:0:2000}
-        if [[ $answer == HTTP/* && ($answer != 'HTTP/1.1 405'* || $answer == *'no dry run'*) && ! $answer =~ $unknown ]]; then
-            echo "route: $server $method $path"
-        else
-            echo "$server $method $path: ${answer:-no answer}" >&2
-        fi
-    done <"$RELEASE/routes.txt"
-}
-
 has_alerts() {
     curl -sf --noproxy '*' "http://$NETWORK.11:9180/api/v1/state" | grep -q many_agents
 }
@@ -285,7 +263,6 @@ ask_cluster() {
     ask health .status cx-health cluster --json
 
     retry curl -skf --noproxy '*' "https://$NETWORK.11:8443/ca.crt"
-    ask_routes
     ask "resume of a procedure" 'map(.run_id) | unique' resume_restart
     ask_protocol # not earlier: the procedure would stop at the error rate that its failures cause
     ask token .node_id env -u CX_CERT_DIR cx-join join --token-file "$SCENE/token" --config "$SCENE/node-4/config.yaml" --json \

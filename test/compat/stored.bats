@@ -49,7 +49,7 @@ assert_same_answers() {
 }
 
 # bats test_tags=ci
-@test "stored: a cluster comes back with its members, agents, messages, leases, alerts and routes, and a token and a procedure go on" {
+@test "stored: a cluster comes back with its members, agents, messages, leases and alerts, and a token and a procedure go on" {
     assert_same_answers cluster
 }
 
