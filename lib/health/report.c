@@ -38,8 +38,8 @@ static json_t *list_rules(const json_t *state)
 
 bool cx_health_report(const char *data_dir, int64_t history_ms, json_t **report, cx_err *err)
 {
-    static const char *const keys[] = {"cluster", "node_id",  "alerts",
-                                       "quiet",   "saved_ms", "service_states"};
+    static const char *const keys[] = {"cluster", "node_id", "alerts", "saved_ms",
+                                       "service_states"};
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
     CX_AUTO(cx_json_free) json_t *state = NULL;
     CX_AUTO(cx_json_free) json_t *silences = NULL;

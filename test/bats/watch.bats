@@ -672,14 +672,16 @@ teardown() {
 # ---- what is not well on purpose
 
 # bats test_tags=ci
-@test "a node in maintenance is quiet, failed or not, over restarts; what still fires afterwards is told then" {
+@test "a node with planned work is quiet, failed or not, over restarts; what still fires afterwards is told then" {
     write_policies '  critical: [{name: down, condition: node_unreachable > 1s, action: page}, {name: disk, condition: disk_usage > 80%, action: page}]'
     start_receiver
     start_fake "$(all_say '.system.disk_percent = 95' '.members[0].tags.state = "maintenance"')"
     listen=$(free_loopback):$(free_port)
+    mkdir -p "$BATS_TEST_TMPDIR/data"
+    id=$(cx-health silence '*' node-1 --planned --force | jq -r .id)
     start_watch --listen "$listen"
     wait_until 10 alert_is disk silenced
-    assert_equal "$(cx-health alerts | jq -r '.alerts[0].silence_id')" maintenance
+    assert_equal "$(cx-health alerts | jq -r '.alerts[0].silence_id')" "$id"
     [[ $(curl -s "http://$listen/metrics") == *'cx_member_quiet{node_id="node-1"} 1'* ]]
     stop_daemon fake
     wait_until 15 alert_is down silenced
@@ -691,8 +693,9 @@ teardown() {
     looked 2
     assert_equal "$(pages)" ''
 
-    answers "$(all_say '.system.disk_percent = 95' '.members[0].tags.state = "active"')"
+    cx-health unsilence "$id" # the tag stays, and keeps nothing quiet
     wait_until 15 paged 'firing disk node-1'
+    [[ $(curl -s "http://$listen/metrics") != *'cx_member_quiet{'* ]]
 }
 
 # ---- policies

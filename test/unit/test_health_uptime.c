@@ -35,7 +35,7 @@ static json_t *see(health_uptime *uptime, struct scene scene, int64_t wall_ms)
     json_t *members = json_pack("[{s:s, s:s}]", "node_id", "b", "status",
                                 scene.has_b_failed ? "failed" : "alive");
     CX_AUTO(cx_json_free)
-    json_t *quiet = json_pack("[{s:s}]", "subject", scene.is_b_quiet ? "b" : "c");
+    json_t *quiet = json_pack("[s]", scene.is_b_quiet ? "b" : "c");
     CX_AUTO(cx_json_free)
     json_t *planned = json_pack("{s:b}", scene.is_planned ? "shop" : "blog", 1);
     CX_AUTO(cx_json_free)

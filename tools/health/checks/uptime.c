@@ -206,7 +206,7 @@ static void keep_silent_copies(const struct service *site, json_t *found)
 static service_state judge_copy(const health_uptime_round *round, const char *name,
                                 const char *node_id, const json_t *worst)
 {
-    bool is_quiet = cx_json_find(round->quiet, "subject", node_id) != NULL;
+    bool is_quiet = cx_json_list_has(round->quiet, node_id);
 
     if (json_is_null(worst) && is_quiet)
         return MAINTENANCE;

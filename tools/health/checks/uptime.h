@@ -34,7 +34,7 @@ typedef struct health_uptime_round {
     const json_t *checks;  /* of services, as cx_health_check_services */
     const json_t *places;  /* {"SERVICE":{"NODE":…}} */
     const json_t *members; /* a list, of the gossip agent */
-    const json_t *quiet;   /* as health_quiet_hosts */
+    const json_t *quiet;   /* the ids of the hosts with planned work */
     const json_t *planned; /* {"SERVICE":true}: it fails because another host is in maintenance */
 } health_uptime_round;
 

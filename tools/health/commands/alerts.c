@@ -31,8 +31,7 @@ static const cx_option options[] = {
     {0},
 };
 
-/* Appends the saved alerts to `list`, muted by the silences that are in force now. The state's "quiet"
- * holds the silences of older nodes in maintenance (watch/quiet.h).
+/* Appends the saved alerts to `list`, muted by the silences that are in force now.
  * Also removes from `silences` each acknowledgement (until_over) whose alert has ended. */
 static bool read_alerts(const json_t *state, bool only_active, json_t *list, json_t *silences,
                         cx_err *err)
@@ -40,9 +39,7 @@ static bool read_alerts(const json_t *state, bool only_active, json_t *list, jso
     CX_AUTO(cx_alerts_close)
     cx_alerts *alerts = cx_alerts_open(cx_json_text_or_empty(state, "cluster"),
                                        cx_json_text_or_empty(state, "node_id"));
-    const json_t *quiet = json_object_get(state, "quiet");
-    size_t capacity = json_array_size(silences) + json_array_size(quiet) + 1;
-    CX_AUTO(cx_free) cx_silence *parsed = cx_alloc(capacity, sizeof *parsed);
+    CX_AUTO(cx_free) cx_silence *parsed = cx_alloc(json_array_size(silences) + 1, sizeof *parsed);
     size_t count = 0, at;
     json_t *silence;
 
@@ -50,9 +47,6 @@ static bool read_alerts(const json_t *state, bool only_active, json_t *list, jso
         return cx_wrap(err, "health.db");
     json_array_foreach ((json_t *)silences, at, silence)
         if (!cx_silence_from_json(silence, "silence", &parsed[count++], err))
-            return cx_wrap(err, "health.db");
-    json_array_foreach ((json_t *)quiet, at, silence)
-        if (!cx_silence_from_json(silence, "quiet", &parsed[count++], err))
             return cx_wrap(err, "health.db");
     cx_alerts_mute(alerts, parsed, count, cx_wall_ms());
     for (size_t i = json_array_size(silences); i-- > 0;)
@@ -89,7 +83,6 @@ json_t *health_list_silences(const cx_run *run, const cx_config *config)
 
     if (json_is_object(state) && !read_alerts(state, true, alerts, silences, &err))
         return NULL;
-    json_array_extend(silences, json_object_get(state, "quiet"));
     return json_incref(silences);
 }
 

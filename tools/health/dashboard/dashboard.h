@@ -26,7 +26,7 @@ typedef struct watch_view {
     const cx_list *watchers;
     const json_t *members;  /* of the gossip agent; NULL: not known */
     const json_t *silences; /* documents; some may be over */
-    const json_t *quiet;    /* as health_quiet_list */
+    const json_t *quiet;    /* the ids of the hosts with planned work */
     const health_board *board;
     const health_uptime *uptime;
     json_t *checks;

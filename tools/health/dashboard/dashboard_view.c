@@ -236,9 +236,8 @@ static void add_member_metrics(const watch_view *view, cx_buffer *text)
         text, "# HELP cx_member_quiet 1: nobody is notified about this node, it is rebooted or "
               "in maintenance\n# TYPE cx_member_quiet gauge\n");
     json_array_foreach ((json_t *)view->quiet, at, member)
-        cx_health_sample(
-            text, "cx_member_quiet", 1,
-            (const cx_health_label[]){{"node_id", cx_json_text_or_empty(member, "subject")}, {0}});
+        cx_health_sample(text, "cx_member_quiet", 1,
+                         (const cx_health_label[]){{"node_id", json_string_value(member)}, {0}});
 }
 
 void watch_dashboard_metrics(const watch_dashboard *dashboard, cx_buffer *text)

@@ -1,5 +1,7 @@
 #include "silences.h"
 
+#include <string.h>
+
 #include "base/time.h"
 
 struct watch_silences {
@@ -159,19 +161,25 @@ const json_t *watch_silences_list(const watch_silences *silences)
     return silences->documents;
 }
 
-cx_silence *watch_silences_with(const watch_silences *silences, const json_t *more, size_t *count)
+const cx_silence *watch_silences_parsed(const watch_silences *silences, size_t *count)
 {
-    cx_silence *all = cx_alloc(silences->count + json_array_size(more) + 1, sizeof *all);
-    size_t at;
-    json_t *document;
-    cx_err ignored;
-
     *count = silences->count;
-    for (size_t i = 0; i < silences->count; i++)
-        all[i] = silences->parsed[i];
-    json_array_foreach ((json_t *)more, at, document)
-        *count += cx_silence_from_json(document, "silence", &all[*count], &ignored);
-    return all;
+    return silences->parsed;
+}
+
+json_t *watch_silences_list_quiet_hosts(const watch_silences *silences, int64_t wall_ms)
+{
+    json_t *hosts = json_array();
+
+    for (size_t i = 0; i < silences->count; i++) {
+        const cx_silence *silence = &silences->parsed[i];
+
+        if (wall_ms < silence->until_ms && silence->kind != CX_SILENCE_OF_PERSON &&
+            strcmp(silence->name, "*") == 0 && silence->subject[0] != '\0' &&
+            !cx_json_list_has(hosts, silence->subject))
+            json_array_append_new(hosts, json_string(silence->subject));
+    }
+    return hosts;
 }
 
 watch_silences *watch_silences_open(const watch_silences_options *options)

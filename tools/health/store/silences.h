@@ -24,5 +24,7 @@ void watch_silences_keep(watch_silences *silences, const json_t *told);
 bool watch_silences_are_known(const watch_silences *silences);
 /* Documents (health/store.h); some may be over. */
 const json_t *watch_silences_list(const watch_silences *silences);
-/* These and `more` documents, for cx_alerts_sift; caller frees. */
-cx_silence *watch_silences_with(const watch_silences *silences, const json_t *more, size_t *count);
+/* Returns the same silences for cx_alerts_sift. They are borrowed until the event loop runs again. */
+const cx_silence *watch_silences_parsed(const watch_silences *silences, size_t *count);
+/* Lists the ids of the hosts that are in maintenance, or that a procedure reboots. New reference. */
+json_t *watch_silences_list_quiet_hosts(const watch_silences *silences, int64_t wall_ms);

@@ -177,11 +177,11 @@ static json_t *state_of(void *arg)
 {
     const watch_self *watch = arg;
     json_t *state = json_pack(
-        "{s:i, s:s, s:s, s:I, s:O, s:o, s:{s:o, s:o}, s:o}", "version", STATE_VERSION, "node_id",
+        "{s:i, s:s, s:s, s:I, s:o, s:{s:o, s:o}, s:o}", "version", STATE_VERSION, "node_id",
         watch->config->node_id, "cluster", watch->config->cluster, "saved_ms",
-        (json_int_t)cx_wall_ms(), "quiet", watch->quiet, "alerts", cx_alerts_to_json(watch->alerts),
-        "policies", "health", json_deep_copy(watch->policies.health), "alerts",
-        json_deep_copy(watch->policies.alerts), "agents", health_board_to_json(watch->board));
+        (json_int_t)cx_wall_ms(), "alerts", cx_alerts_to_json(watch->alerts), "policies", "health",
+        json_deep_copy(watch->policies.health), "alerts", json_deep_copy(watch->policies.alerts),
+        "agents", health_board_to_json(watch->board));
 
     json_object_set_new(state, "held_ms", json_integer(watch->version.hold.used_ms));
     json_object_set_new(state, "services", json_deep_copy(watch->services));
@@ -261,7 +261,6 @@ static bool open_folder(watch_self *watch, cx_err *err)
         return false;
     watch_upgrade_state(watch);
     watch_members_from_state(&watch->members, watch->saved);
-    json_array_extend(watch->quiet, json_object_get(watch->saved, "quiet"));
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
     json_object_update(watch->jobs, json_object_get(watch->saved, "jobs"));
     json_object_update(watch->events, json_object_get(watch->saved, "events"));
@@ -440,7 +439,6 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .started_ms = cx_wall_ms(),
         .options = options,
         .bad_policies = json_array(),
-        .quiet = json_array(),
         .handovers_due = json_object(),
         .services = json_object(),
         .jobs = json_object(),
@@ -526,7 +524,6 @@ void watch_close(watch_self **owner)
     cx_json_free(&watch->handovers_due);
     cx_free(&watch->tag);
     cx_json_free(&watch->node_bad);
-    cx_json_free(&watch->quiet);
     cx_json_free(&watch->quiet_hosts);
     cx_json_free(&watch->services);
     cx_json_free(&watch->jobs);

@@ -54,8 +54,7 @@ struct watch_self {
     cx_alerts *alerts;
     health_board *board;
     health_uptime *uptime;
-    json_t *quiet;          /* as health_quiet_list, of the last turn */
-    json_t *quiet_hosts;    /* as health_quiet_hosts, likewise */
+    json_t *quiet_hosts;    /* as watch_silences_list_quiet_hosts, of the last turn */
     json_t *node_bad;       /* what this host's node says of bad files; NULL: nothing */
     json_t *service_checks; /* of all hosts, of the last round; NULL: none yet */
     json_t *services;       /* {"SERVICE":{"NODE":true or "settings"}}: where each was seen last */

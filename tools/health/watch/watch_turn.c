@@ -10,7 +10,6 @@
 #include "health/checks/recoverable.h"
 #include "health/checks/settings_checks.h"
 #include "own_checks.h"
-#include "quiet.h"
 #include "runs/run.h"
 #include "watch_private.h"
 
@@ -356,20 +355,6 @@ static void look_at_self(watch_self *watch)
     note_changes(watch, changes);
 }
 
-/* The stored silences, and those of older nodes in maintenance; caller frees. */
-static cx_silence *silences_now(watch_self *watch, int64_t wall_ms, size_t *count)
-{
-    const json_t *members = json_object_get(watch->members.cluster, "members");
-    CX_AUTO(cx_json_free) json_t *before = watch->quiet;
-
-    watch->quiet = health_quiet_list(members, wall_ms);
-    health_quiet_keep(watch->quiet, before, members, wall_ms);
-    cx_json_free(&watch->quiet_hosts);
-    watch->quiet_hosts =
-        health_quiet_hosts(watch_silences_list(watch->silences), watch->quiet, wall_ms);
-    return watch_silences_with(watch->silences, watch->quiet, count);
-}
-
 bool watch_may_notify(const watch_self *watch)
 {
     return watch_peers_may_tell(watch->peers) && watch->alerts->held_since_ms == 0;
@@ -380,8 +365,10 @@ void watch_turn(watch_self *watch)
     CX_AUTO(cx_json_free) json_t *notices = json_array();
     int64_t wall_ms = cx_wall_ms();
     size_t count;
-    CX_AUTO(cx_free) cx_silence *silences = silences_now(watch, wall_ms, &count);
+    const cx_silence *silences = watch_silences_parsed(watch->silences, &count);
 
+    cx_json_free(&watch->quiet_hosts);
+    watch->quiet_hosts = watch_silences_list_quiet_hosts(watch->silences, wall_ms);
     look_at_self(watch);
     /* Nothing is told before the silences are known and the other watchers have said what they
      * told. Then comes another turn. */

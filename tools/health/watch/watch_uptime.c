@@ -24,8 +24,7 @@ static json_t *find_planned(const cx_alerts *alerts, const cx_alert_rules *rules
     for (size_t i = 0; i < alerts->count; i++) {
         const cx_alert *alert = alerts->items[i];
 
-        if (alert->state != CX_ALERT_RESOLVED &&
-            cx_json_find(quiet, "subject", alert->cause_subject) != NULL &&
+        if (alert->state != CX_ALERT_RESOLVED && cx_json_list_has(quiet, alert->cause_subject) &&
             is_about_outage(rules, alert))
             json_object_set_new(planned, alert->subject, json_true());
     }
