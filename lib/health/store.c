@@ -608,10 +608,10 @@ bool cx_health_store_silences(cx_health_store *store, bool all, int64_t wall_ms,
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
+    /* A health.db of 0.2.0 or older may have "handover-" silences, which kept only that release's watcher quiet. */
     if (!cx_db_prepare(store->db,
                        "SELECT document FROM silence WHERE ends_ms > ?"
-                       " AND id NOT LIKE '" CX_HEALTH_HANDOVER
-                       "%' ORDER BY ends_ms DESC, id LIMIT ?",
+                       " AND id NOT LIKE 'handover-%' ORDER BY ends_ms DESC, id LIMIT ?",
                        &statement, err))
         return false;
     cx_bind_int(statement, 1, all ? 0 : wall_ms);

@@ -106,10 +106,6 @@ CX_MUST_CHECK bool cx_health_store_carry(cx_health_store *from, cx_health_store 
 /* ---- silences: {"id","name","subject","reason","owner","host","boot_id","pid","started_at",
  * "started_ticks","starts_at","ends_at","updated_ms"} */
 
-/* Ids of the silences that keep a watcher of 0.2.0 or older quiet begin with this. They are not for
- * this release, and are not listed. */
-#define CX_HEALTH_HANDOVER "handover-"
-
 /* Those in force at that time, or (all) also those that are over. */
 CX_MUST_CHECK bool cx_health_store_silences(cx_health_store *store, bool all, int64_t wall_ms,
                                             json_t **silences, cx_err *err);

@@ -12,7 +12,7 @@
 
 extern const char cx_watcher_socket[]; /* its name in run_dir */
 
-/* True with *answer NULL: no watcher runs, or one of a release without the socket. */
+/* True with *answer NULL: no watcher runs. */
 CX_MUST_CHECK bool cx_watcher_ask(const char *run_dir, const json_t *request, int64_t timeout_ms,
                                   json_t **answer, cx_err *err);
 /* cx_action_check_files in the watcher; in this process when the watcher can't be asked. */

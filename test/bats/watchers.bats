@@ -48,17 +48,10 @@ disk() {
         \"GET /api/v1/agents\": {json: {agents: [], count: 0}}}"
 }
 
-# watcher NUMBER [PROGRAM]
+# watcher NUMBER
 watcher() {
-    local file share=()
-    file=$(alerts_of "$1")
-    if [[ -n ${2-} ]]; then # an earlier release, which has no key `disabled`
-        share=("CX_SHARE=${2%/build/*}/share")
-        grep -v '^  disabled:' "$file" >"$file.old-$1"
-        file+=.old-$1
-    fi
     CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml start_daemon "watch-$1" \
-        env "${share[@]}" "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$file"
+        cx-health watch --policy "$HEALTH" --alerts "$(alerts_of "$1")"
 }
 
 # alerts_of NUMBER: the alerts.yaml of that host: its own, if the test has made one, else the common one.
@@ -85,7 +78,7 @@ three() {
     done
     for number in 1 2 3; do
         wait_until 10 sees "node-$number" 3 alive
-        watcher "$number" "${PROGRAMS[number]-}"
+        watcher "$number"
     done
     for number in 1 2 3; do
         wait_until 15 watching "$number" 3
@@ -383,52 +376,4 @@ all_come_once() {
     wait_until 30 grep -q '"alerts_not_delivered".*"resolved".*"node-1"' "$BATS_TEST_TMPDIR/watch-3.log"
     all_looked
     assert_equal "$(reports)" '"firing node-3 resolved node-1"'
-}
-
-# ---- beside watchers of an earlier release
-
-# old_watchers NUMBER…: `three` starts the watcher of 0.2.0 there.
-old_watchers() {
-    local tree number
-    need_release 0.2.0
-    tree=$(build_release 0.2.0 build/cx-health)
-    for number; do
-        PROGRAMS[number]=$tree/build/cx-health
-    done
-}
-
-@test "beside old watchers that only write to their log, every alert arrives once" {
-    old_watchers 2 3
-    three "$ONLY_LOG" 2 3
-    all_come_once
-}
-
-@test "beside old watchers with the receiver, every alert arrives once; they send when the new one is gone" {
-    old_watchers 2 3
-    three
-    all_come_once
-
-    stop_daemon watch-1 KILL
-    rm "$RECEIVED/received"
-    disks 95
-    wait_until 90 disks_came
-}
-
-@test "an upgrade of one watcher after the other repeats nothing, and the end is told" {
-    local number
-    old_watchers 1 2 3
-    three
-    disks 95
-    wait_until 20 sorted_pages "$ALL_FIRE"
-
-    for number in 1 2 3; do
-        all_looked
-        stop_daemon "watch-$number"
-        watcher "$number"
-        wait_until 15 watching "$number" 3
-    done
-
-    all_looked
-    disks 50
-    wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
 }

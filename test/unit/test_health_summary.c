@@ -45,7 +45,7 @@ static struct scene new_scene(bool is_c_down)
     CX_AUTO(cx_free)
     char *cluster = cx_format(
         "{'members':[{'node_id':'a','status':'alive','addr':'10.0.0.1:7946','tags':{'%s':'0,0,0,0,"
-        "0,'}},"
+        "0,T,0.7.0'}},"
         "{'node_id':'b','status':'alive','addr':'10.0.0.2:7946'},"
         "{'node_id':'c','status':'%s','addr':'10.0.0.33:7946','since':'1970-01-01T11:48:00Z'}]}",
         CX_WATCHER_TAG, is_c_down ? "failed" : "alive");
@@ -203,9 +203,9 @@ static void receivers_count_only_if_a_living_watcher_has_them(void **state)
         json_object_get(json_array_get(json_object_get(scene.cluster, "members"), 0), "tags");
 
     (void)state;
-    json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,L"));
+    json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,LT,0.7.0"));
     assert_has(summarize(&scene), "nobody is paged: `sudo caxton setup`");
-    json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,N"));
+    json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,N,0.7.0"));
     assert_has(summarize(&scene), "heartbeat");
     json_object_clear(tags);
     assert_has(summarize(&scene), "nobody is paged: no watcher runs");

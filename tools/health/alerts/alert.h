@@ -152,7 +152,7 @@ typedef struct cx_alert {
 
 typedef enum cx_alert_audience { /* the better one first */
                                  CX_ALERT_TO_RECEIVER,
-                                 CX_ALERT_TO_UNKNOWN, /* a watcher of release 0.2 or older does not say */
+                                 CX_ALERT_TO_UNKNOWN, /* the notice is from a health.db that 0.2.0 or older has saved */
                                  CX_ALERT_TO_LOG,
 } cx_alert_audience;
 
@@ -187,7 +187,7 @@ typedef struct cx_alerts {
     struct cx_map *by_key, *notice_by_key;
     int64_t nodes_looked_ms, split_looked_ms; /* cx_alerts_looked_for, 0: not since the start */
     /* {"NODE": its cx_alert_abilities}, this watcher's too; set by the caller, freed with the alerts.
-     * A watcher that is not in it is of 0.2.0 or older. NULL: all are alike. */
+     * A watcher that is not in it counts as one that only logs. NULL: all are alike. */
     json_t *abilities;
     /* Set by the caller: receivers are not told of what they have missed. After a change of policy,
      * the other watchers need a moment to learn of it, or to say that they have the same change. */

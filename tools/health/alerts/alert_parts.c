@@ -97,7 +97,7 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
                          const json_t *check, int64_t wall_ms)
 {
     const json_t *names = json_object_get(check, "parts");
-    /* Else this is its first look, or 0.2.0 or older has saved it. */
+    /* Else this is its first look, or 0.2.0 or older has saved the alert, without parts. */
     bool can_get_worse = alert->parts != NULL && alert->state == CX_ALERT_FIRING;
     const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
     bool may_be_worse = false;
@@ -136,7 +136,7 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
         json_object_set_new(part, "holds", json_true());
     }
     drop_gone_parts(alerts, alert, wall_ms);
-    /* A notice of 0.2.0 or older names no parts: it was about those that there are. */
+    /* A notice that 0.2.0 or older has saved names no parts: it was about those that there are. */
     if (notice != NULL && notice->firing && notice->parts.count == 0 && alert->worse_ms == 0 &&
         !may_be_worse)
         cx_alert_add_parts(alert, &cx_alerts_notice_of(alerts, alert->key)->parts);

@@ -49,7 +49,7 @@ cx_alert_ability cx_alerts_ability(const cx_alerts *alerts, const char *node_id,
     const json_t *abilities = json_object_get(alerts->abilities, node_id);
     int64_t ability = cx_json_int_or_zero(abilities, name);
 
-    if (abilities == NULL) /* nobody knows whether 0.2.0 or older has a receiver */
+    if (abilities == NULL) /* it has not said yet whether it has a receiver */
         return CX_ALERT_LOGS;
     return ability >= 0 && ability <= CX_ALERT_SENDS ? (cx_alert_ability)ability : CX_ALERT_NO_RULE;
 }
@@ -70,7 +70,7 @@ static int suitability(const cx_alerts *alerts, const cx_alert_rule *rule, const
     return 2 * (int)cx_alerts_ability(alerts, node_id, alert->name) - is_in_doubt;
 }
 
-/* Whether that watcher comes before this one. Earlier releases choose the same first. */
+/* Whether that watcher comes before this one. The previous release must choose the same order. */
 static bool is_ahead(const cx_alerts *alerts, const cx_alert_rule *rule, const cx_alert *alert,
                      const char *node_id)
 {

@@ -437,7 +437,7 @@ void cx_alerts_upgrade(cx_alerts *alerts, const cx_alert_rules *rules)
         const cx_alert_rule *rule = cx_alert_rule_find(rules, alert->name);
         cx_alert_notice *notice = cx_map_get(alerts->notice_by_key, alert->key);
 
-        /* Watchers that were upgraded earlier have silenced this one: that is no reason for a reminder. */
+        /* The alert may have been saved under a "handover-" silence, whose end is no reason for a reminder. */
         alert->muted = false;
         if (rule == NULL || notice == NULL || notice->audience != CX_ALERT_TO_UNKNOWN)
             continue;

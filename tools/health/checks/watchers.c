@@ -6,14 +6,14 @@
 #include "judge.h"
 
 static const char *const heartbeat_letters[] = {
-    [CX_HEARTBEAT_UNKNOWN] = "", [CX_HEARTBEAT_NONE] = "N",  [CX_HEARTBEAT_UNTRIED] = "T",
-    [CX_HEARTBEAT_WORKS] = "H",  [CX_HEARTBEAT_FAILS] = "B",
+    [CX_HEARTBEAT_NONE] = "N",
+    [CX_HEARTBEAT_UNTRIED] = "T",
+    [CX_HEARTBEAT_WORKS] = "H",
+    [CX_HEARTBEAT_FAILS] = "B",
 };
 
-static void read_heartbeat(const char *flags, cx_watcher_facts *facts)
+static bool read_heartbeat(const char *flags, cx_watcher_facts *facts)
 {
-    facts->heartbeat = CX_HEARTBEAT_UNKNOWN;
-    facts->heartbeat_status = 0;
     for (cx_heartbeat_state state = CX_HEARTBEAT_NONE; state <= CX_HEARTBEAT_FAILS; state++) {
         const char *letter = memchr(flags, heartbeat_letters[state][0], strcspn(flags, ","));
 
@@ -21,7 +21,9 @@ static void read_heartbeat(const char *flags, cx_watcher_facts *facts)
             continue;
         facts->heartbeat = state;
         facts->heartbeat_status = (int)strtol(letter + 1, NULL, 10);
+        return true;
     }
+    return false;
 }
 
 char *cx_watcher_tag(const cx_watcher_facts *facts)
@@ -31,7 +33,7 @@ char *cx_watcher_tag(const cx_watcher_facts *facts)
                      facts->fails ? "F" : "", facts->is_stale ? "S" : "",
                      facts->logs_warnings ? "W" : "", facts->is_local ? "O" : "",
                      facts->has_outage ? "D" : "", heartbeat_letters[facts->heartbeat],
-                     facts->heartbeat_status, facts->release != NULL ? facts->release : "");
+                     facts->heartbeat_status, facts->release);
 }
 
 bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
@@ -48,15 +50,19 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
             return false;
         tag = end + 1;
     }
+
+    const char *release = strchr(tag, ',');
+
+    if (release == NULL)
+        return false;
     facts->only_logs = strchr(tag, 'L') != NULL;
     facts->logs_warnings = strchr(tag, 'W') != NULL;
     facts->is_local = strchr(tag, 'O') != NULL;
     facts->fails = strchr(tag, 'F') != NULL;
     facts->has_outage = strchr(tag, 'D') != NULL;
     facts->is_stale = strchr(tag, 'S') != NULL;
-    read_heartbeat(tag, facts);
-    facts->release = strchr(tag, ',') != NULL ? strchr(tag, ',') + 1 : "";
-    return true;
+    facts->release = release + 1;
+    return read_heartbeat(tag, facts);
 }
 
 /* ---- checks */

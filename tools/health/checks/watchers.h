@@ -12,7 +12,6 @@
 #define CX_WATCHER_TAG "alerting"
 
 typedef enum cx_heartbeat_state {
-    CX_HEARTBEAT_UNKNOWN, /* release 0.3.0 does not say */
     CX_HEARTBEAT_NONE,
     CX_HEARTBEAT_UNTRIED, /* no call has worked since the watcher's start, and few have failed */
     CX_HEARTBEAT_WORKS,
@@ -30,13 +29,13 @@ typedef struct cx_watcher_facts {
     bool fails;          /* a receiver does not work */
     bool has_outage;     /* and that has lasted: other hosts report it */
     bool is_stale;       /* config.yaml or the token file has changed since its start */
-    const char *release; /* of cx; "" for 0.3.0. Borrowed */
+    const char *release; /* of cx. Borrowed */
     cx_heartbeat_state heartbeat;
     int heartbeat_status; /* the HTTP status of a heartbeat that fails; 0: no answer */
 } cx_watcher_facts;
 
 char *cx_watcher_tag(const cx_watcher_facts *facts); /* caller owns */
-/* Of a member of the gossip agent's list. False: it has no watcher, or one of release 0.2 or older. */
+/* Of a member of the gossip agent's list. False: it has no such tag, or a malformed one. */
 bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts);
 
 /* Appends the check policy_consistency of `cluster`, the membership; nothing when no watcher has the

@@ -41,7 +41,7 @@ static const struct {
         " WHERE minute BETWEEN ?1 AND ?2 AND (?3 IS NULL OR node_id = ?3)"                      \
         " GROUP BY minute ORDER BY minute"
 
-/* Each sample goes into both tables. No migration makes them: after a rollback, the first 0.2.0 must be able to open the file. */
+/* Each sample goes into both tables. No migration makes them: that would raise the version of health.db, which prevents a rollback. */
 static const struct period {
     int64_t step_minutes, kept_minutes;
     const char *create, *save, *remove, *read;

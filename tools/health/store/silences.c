@@ -138,7 +138,6 @@ void watch_silences_keep(watch_silences *silences, const json_t *told)
         cx_err err;
 
         if (cx_silence_from_json(silence, "silence", &parsed, &err) &&
-            !cx_starts_with(parsed.id, CX_HEALTH_HANDOVER) &&
             json_is_integer(json_object_get(silence, "updated_ms")))
             json_array_append_new(job->told, json_deep_copy(silence));
     }

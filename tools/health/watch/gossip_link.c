@@ -58,7 +58,7 @@ static void on_both_set(const json_t *answer, const cx_err *err, void *arg)
         set_tags(gossip, gossip->options.address, NULL, on_address_set);
 }
 
-/* Both tags at once: without the second, others take this watcher for one of 0.2.0 or older. */
+/* Both tags at once: without the second, others take this watcher for one that only logs. */
 static void on_connected(void *arg)
 {
     watch_gossip *gossip = arg;

@@ -439,7 +439,6 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .started_ms = cx_wall_ms(),
         .options = options,
         .bad_policies = json_array(),
-        .handovers_due = json_object(),
         .services = json_object(),
         .jobs = json_object(),
         .events = json_object(),
@@ -521,7 +520,6 @@ void watch_close(watch_self **owner)
     watch_policies_free(&watch->seen_policies);
     cx_json_free(&watch->bad_policies);
     cx_json_free(&watch->bad_secrets);
-    cx_json_free(&watch->handovers_due);
     cx_free(&watch->tag);
     cx_json_free(&watch->node_bad);
     cx_json_free(&watch->quiet_hosts);

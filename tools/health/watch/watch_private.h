@@ -44,11 +44,10 @@ struct watch_self {
     json_t *bad_policies;          /* files that could not be read: [{"file","message"}] */
     struct event *files_timer;
     watch_version version;
-    int64_t settled_ms;    /* monotonic: when alerts->is_settling ends */
-    int64_t refresh_ms;    /* monotonic: when Alertmanagers hear of all alerts again */
-    json_int_t settings;   /* fingerprint of what is read only at the start; 0: not yet */
-    char *tag;             /* as cx_watcher_tag */
-    json_t *handovers_due; /* {"NODE":ms}, monotonic: when an older watcher gets silences again */
+    int64_t settled_ms;  /* monotonic: when alerts->is_settling ends */
+    int64_t refresh_ms;  /* monotonic: when Alertmanagers hear of all alerts again */
+    json_int_t settings; /* fingerprint of what is read only at the start; 0: not yet */
+    char *tag;           /* as cx_watcher_tag */
 
     watch_members members;
     cx_alerts *alerts;
@@ -94,7 +93,7 @@ CX_MUST_CHECK bool watch_reload_policies(watch_self *watch, cx_err *err);
 /* Puts the policies that were taken in force, unless a round still uses the old ones. */
 void watch_adopt_policies(watch_self *watch);
 
-/* State that 0.2.0 or older has saved is judged by the policies that were saved with it. */
+/* Completes the notices in a health.db that 0.2.0 or older has saved, by the policies that were saved with them. */
 void watch_upgrade_state(watch_self *watch);
 
 /* ---- watch_settings.c */

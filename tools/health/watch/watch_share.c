@@ -6,17 +6,9 @@
 
 #include "base/io.h"
 #include "base/secret.h"
-#include "base/time.h"
 #include "health/checks/judge.h"
 #include "health/checks/watchers.h"
-#include "health/commands/silence.h"
 #include "watch_private.h"
-
-enum {
-    HANDOVER_EVERY_MS = 10 * 1000,
-    HANDOVER_MS = 45 * 1000,         /* less than node_down takes, if this host fails */
-    HANDOVER_EARLY_MS = 3600 * 1000, /* for a host whose clock is behind */
-};
 
 /* ---- this watcher */
 
@@ -73,7 +65,7 @@ static uint32_t fingerprint_backup(const cx_config *config)
 }
 
 /* Each release adds its own defaults to the same files, so fingerprints of two releases can't be compared. Until an upgrade is
- * complete, a watcher repeats those of an earlier release. */
+ * complete, a watcher repeats those of the previous release. */
 static void follow_earlier_release(const watch_self *watch, cx_watcher_facts *own)
 {
     cx_watcher_facts other;
@@ -130,55 +122,6 @@ void watch_announce(watch_self *watch)
         watch_gossip_set_tag(watch->gossip, watch->tag);
 }
 
-/* ---- watchers of release 0.2 and older */
-
-/* Such a watcher sends its share of the alerts, even if only to its log, and nobody can tell which it was.
- * So it gets short silences for the alerts that this watcher can send. They end when this one fails. */
-static json_t *handover_silences(const watch_self *watch)
-{
-    const json_t *abilities = json_object_get(watch->alerts->abilities, watch->alerts->self);
-    json_t *silences = json_array();
-
-    for (size_t i = 0; i < watch->policies.rules.count; i++) {
-        const cx_alert_rule *rule = &watch->policies.rules.items[i];
-        CX_AUTO(cx_free)
-        char *id = cx_format(CX_HEALTH_HANDOVER "%llx", (long long)cx_fingerprint(rule->name));
-        json_t *silence = NULL;
-        cx_err ignored;
-
-        if (cx_json_int_or_zero(abilities, rule->name) != CX_ALERT_SENDS ||
-            strcmp(rule->condition.name, cx_check_name(CX_CHECK_DELIVERY)) == 0 ||
-            !cx_health_silence_make(
-                &(cx_health_silence_request){.name = rule->name,
-                                             .reason =
-                                                 "upgraded hosts send this alert for this one",
-                                             .owner = watch->alerts->self,
-                                             .for_ms = HANDOVER_MS},
-                &silence, &ignored))
-            continue;
-        json_object_set_new(silence, "id", json_string(id));
-        json_object_set_new(silence, "starts_at", cx_json_time(cx_wall_ms() - HANDOVER_EARLY_MS));
-        json_array_append_new(silences, silence);
-    }
-    return silences;
-}
-
-static void take_over_from(watch_self *watch, const char *node_id)
-{
-    CX_AUTO(cx_json_free) json_t *silences = NULL;
-
-    if (watch->options->once || watch_peers_is_without_gossip(watch->peers) ||
-        watch_rounds_failed(watch->rounds, NULL, NULL) > 0 ||
-        cx_now_ms() < cx_json_int_or_zero(watch->handovers_due, node_id))
-        return;
-    silences = handover_silences(watch);
-    if (json_array_size(silences) == 0)
-        return;
-    json_object_set_new(watch->handovers_due, node_id,
-                        json_integer(cx_now_ms() + HANDOVER_EVERY_MS));
-    watch_peers_send_silences(watch->peers, node_id, silences);
-}
-
 /* ---- the others */
 
 void watch_learn_abilities(watch_self *watch)
@@ -196,14 +139,12 @@ void watch_learn_abilities(watch_self *watch)
         if (strcmp(node_id, watch->alerts->self) == 0 ||
             !cx_list_has(&watch->members.watchers, node_id))
             continue;
-        if (!cx_watcher_facts_of(member, &facts)) {
+        if (!cx_watcher_facts_of(member, &facts)) /* its gossip agent has no room for the tag */
             json_object_del(known, node_id);
-            take_over_from(watch, node_id);
-        } else if (facts.abilities == own_fingerprint) {
+        else if (facts.abilities == own_fingerprint)
             json_object_set(known, node_id, own);
-        } else if (last == NULL || facts.abilities != cx_fingerprint_json(last)) {
+        else if (last == NULL || facts.abilities != cx_fingerprint_json(last))
             watch_peers_ask_abilities(watch->peers, node_id);
-        }
     }
 }
 

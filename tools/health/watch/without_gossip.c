@@ -45,8 +45,6 @@ static void hear_watcher(watch_without_gossip *fallback, const char *node_id,
     json_t *name;
 
     fallback->options.heard(document, fallback->options.arg);
-    if (!json_is_array(watchers)) /* a release that does not send this list */
-        return;
     json_array_foreach ((json_t *)watchers, at, name)
         with_us |=
             json_is_string(name) && strcmp(json_string_value(name), fallback->options.self) == 0;
