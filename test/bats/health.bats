@@ -365,7 +365,7 @@ END
     assert_failure 1
     assert_json '[.checks[] | select(.name == "node_reachable") | .node_id] | unique' '["node-2","node-3"]'
     assert_json '[.checks[] | select(.node_id == "node-1" and (.informational | not)) | .status] | unique' '["ok"]'
-    assert_json '[.checks[] | select(.name == "recoverable") | .status, .parts]' '["warning",["earlier_release"],"unknown",null,"unknown",null]'
+    assert_json '[.checks[] | select(.name == "recoverable") | .status, .parts]' '["warning",["not_set_up"],"unknown",null,"unknown",null]'
     assert_equal "$(status_of agent_responsiveness | head -1)" ok
     grep -q 'members=false' "$FAKE/requests"
 }

@@ -25,7 +25,7 @@
 #define STREAMS "'streams':{'dump':{}}"
 
 static const char healthy[] =
-    "{'version':'0.2.0','backup':{'expected_since':" DAYS_AGO_10
+    "{'version':'0.7.0','backup':{'expected_since':" DAYS_AGO_10
     ",'period_seconds':86400},'recovery':{"
     "'destinations':[{'repo':'near','in_kit':true},{'repo':'far','in_kit':true}],'copies':{'far'"
     ":" GOOD_COPY "},"
@@ -70,7 +70,6 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
         {SERVICE(PATHS, "'max_age_seconds':2685600,'copies':{'far':{'at':" DAYS_AGO_10
                         ",'on_this_host':false,'recipients':['kit']}}"),
          "{}", "[]", NULL},
-        {"{'recovery':null}", "{}", "['earlier_release']", "informational"},
         {"{'backup':null}", "{}", "['not_set_up']", NULL},
         {"{'backup':null}", FACTS("'kit':null"), "['not_set_up']", "informational"},
         {FACTS("'copies':null,'drill':null"), "{}", "['no_backup']", "excused"},
@@ -107,7 +106,6 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
         {FACTS("'destinations':[{'repo':'far','in_kit':false}]"), "{}", "['old_kit']", NULL},
         {COPY("'format':2"), FACTS("'kit':{'backup_format':1}"), "['old_kit']", NULL},
         {COPY("'format':2"), FACTS("'kit':{'backup_format':2}"), "[]", NULL},
-        {COPY("'format':2"), "{}", "[]", NULL},
         {"{}", FACTS("'kit':{'backup_format':1}"), "[]", NULL},
         {KIT_CX("true", "'queues.db':3"), FACTS("'formats':{'queues.db':4}"), "['old_kit']", NULL},
         {KIT_CX("true", "'queues.db':3"), FACTS("'formats':{'queues.db':3,'new.db':1}"), "[]",
@@ -169,11 +167,10 @@ static void only_the_kit_of_an_earlier_cx_gets_a_note(void **state)
         const char *change;
         bool has_note;
     } rows[] = {
-        {"{}", false}, /* a node of 0.6.0 */
-        {FACTS("'formats':{}"), true},
-        {FACTS("'formats':{},'kit':{'cx':{'version':'0.1.9'}}"), true},
-        {FACTS("'formats':{},'kit':{'cx':{'version':'0.2.0'}}"), false},
-        {FACTS("'formats':{},'kit':{'cx':{'version':'0.10.0'}}"), false},
+        {"{}", true},
+        {FACTS("'kit':{'cx':{'version':'0.6.9'}}"), true},
+        {FACTS("'kit':{'cx':{'version':'0.7.0'}}"), false},
+        {FACTS("'kit':{'cx':{'version':'0.10.0'}}"), false},
     };
 
     (void)state;

@@ -155,22 +155,31 @@ static void any_timer_is_watched_and_no_answer_is_not_ok(void **state)
 
 static void a_sample_that_found_no_node_is_no_failed_timer(void **state)
 {
-    static const char *const rows[][3] = {{"cx-maintenance-sample", "exit status 69", "ok"},
-                                          {"cx-maintenance-sample", "exit status 74", "warning"},
-                                          {"cx-backup-drill", "exit status 1", "ok"},
-                                          {"cx-backup-drill", "exit status 78", "warning"},
-                                          {"cx-maintenance-daily", "exit status 69", "warning"}};
+    static const struct {
+        const char *name;
+        int exit;
+        const char *status;
+    } rows[] = {{"cx-maintenance-sample", 69, "ok"},
+                {"cx-maintenance-sample", 74, "warning"},
+                {"cx-backup-drill", 1, "ok"},
+                {"cx-backup-drill", 78, "warning"},
+                {"cx-maintenance-daily", 69, "warning"}};
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++)
         assert_check(i,
-                     json_pack("{s:{s:[{s:s, s:s, s:s}]}}", "timers", "items", "name", rows[i][0],
-                               "state", "failed", "detail", rows[i][1]),
-                     false, "timers", rows[i][2]);
-    assert_check(CX_COUNT(rows),
-                 json_pack("{s:{s:[{s:s, s:s, s:i}]}}", "timers", "items", "name",
-                           "cx-maintenance-sample", "state", "failed", "exit", 69),
-                 false, "timers", "ok");
+                     json_pack("{s:{s:[{s:s, s:s, s:i}]}}", "timers", "items", "name", rows[i].name,
+                               "state", "failed", "exit", rows[i].exit),
+                     false, "timers", rows[i].status);
+}
+
+static void a_damaged_last_backup_warns_also_without_a_finding(void **state)
+{
+    (void)state;
+    assert_check(0,
+                 json_pack("{s:{s:[], s:[{s:s}], s:{s:{s:b}}}}", "recovery", "findings",
+                           "destinations", "repo", "far", "copies", "far", "damaged", true),
+                 false, "backup", "warning");
 }
 
 static void renewal_is_not_judged_while_the_node_that_may_do_it_is_away(void **state)
@@ -207,6 +216,7 @@ int main(void)
         cmocka_unit_test(a_backup_is_overdue_by_its_schedule_and_only_where_one_is_set_up),
         cmocka_unit_test(any_timer_is_watched_and_no_answer_is_not_ok),
         cmocka_unit_test(a_sample_that_found_no_node_is_no_failed_timer),
+        cmocka_unit_test(a_damaged_last_backup_warns_also_without_a_finding),
         cmocka_unit_test(renewal_is_not_judged_while_the_node_that_may_do_it_is_away),
     };
 

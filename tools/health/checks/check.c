@@ -106,7 +106,7 @@ static void check_disk_failures(const cx_health_policy *policy, const cx_health_
     const char *first = NULL;
     size_t at = json_array_size(checks), i;
 
-    if (!json_is_array(disks)) /* 0.1.0, or nobody: that has its own check */
+    if (!json_is_array(disks)) /* no answer, which has its own check */
         return;
     json_array_foreach (disks, i, disk) {
         const char *problem = cx_json_text_or_empty(disk, "problem");
@@ -154,7 +154,7 @@ static void check_drained(const cx_health_policy *policy, const cx_health_node *
     json_t *seconds = json_object_get(node->node, "drained_seconds");
     CX_AUTO(cx_free) char *message = NULL;
 
-    if (!json_is_integer(seconds)) /* 0.3.0, or no answer */
+    if (!json_is_integer(seconds)) /* no answer */
         return;
     if (!cx_json_has_text(node->node, "state", "active"))
         message = cx_format("the node has been %s for %.0f minutes",
@@ -205,7 +205,7 @@ struct silence {
     const char *first; /* the id of one that does not work */
 };
 
-/* Whether one agent works. A node of 0.1.0 does not say for how long it has not. */
+/* Tells whether an agent does not work. *seconds gets how long it has not answered. */
 static bool is_silent(const json_t *agent, const cx_condition *healthy, double *seconds)
 {
     const char *state = cx_json_text_or_empty(agent, "state");
@@ -297,7 +297,7 @@ static void check_isolation(const cx_health_policy *policy, const cx_health_node
         first = cx_json_text_or_empty(agent, "id");
         missing = json_string_value(json_array_get(gaps, json_array_size(gaps) - 1));
     }
-    if (told == 0) /* no agent runs, or 0.1.0 does not tell */
+    if (told == 0) /* no agent runs */
         return;
     message = count == 0 ? cx_format("all %zu agents are isolated from the node", told)
                          : cx_format("%zu of %zu agents are not isolated from the node (%s%s): %s; "
@@ -309,7 +309,7 @@ static void check_isolation(const cx_health_policy *policy, const cx_health_node
                 message, checks);
 }
 
-/* Agents with placement any that release 0.1.0 has deployed. Most clusters never have one, and get no such check. */
+/* Reports agents with placement any whose spec 0.1.0 has stored, without a signature. Most clusters have none, and get no such check. */
 static void check_signatures(const cx_health_policy *policy, const cx_health_node *node,
                              json_t *checks)
 {
@@ -340,9 +340,7 @@ static char *name_failing_agents(const json_t *agents)
     size_t at, count = 0;
 
     json_array_foreach (json_object_get(agents, "agents"), at, agent) {
-        /* Nodes up to 0.3.0 count only since their start. */
-        json_int_t failed = json_integer_value(json_object_get(agent, "failed_recently")
-                                                   ?: json_object_get(agent, "failed"));
+        json_int_t failed = cx_json_int_or_zero(agent, "failed_recently");
 
         if (failed > 0 && count++ < NAMED_MAX)
             cx_buffer_addf(&text, "%s%lld of %s", count == 1 ? "failed: " : ", ", (long long)failed,
@@ -389,7 +387,7 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
     check_signatures(policy, node, checks);
 }
 
-/* Nodes of 0.1.0 and of the first 0.2.0 don't say when their CA ends. */
+/* Judges the end of the CA. A node that does not answer gets no such check. */
 static void check_ca_expiry(const cx_health_policy *policy, const cx_health_node *node,
                             int64_t wall_ms, json_t *checks)
 {

@@ -73,7 +73,7 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
 void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node *node,
                            int64_t wall_ms, json_t *checks);
 /* What the node says of files on disk that its host's daemons could not start with; certs_only:
- * certificates and keys. Files that are not in force, or not usable, are a warning. A node of 0.2.0 or older says nothing. */
+ * certificates and keys. Files that are not in force, or not usable, are a warning. */
 void cx_health_check_files(const cx_health_policy *policy, const cx_health_node *node,
                            bool certs_only, json_t *checks);
 /* The same of a list of such files: [{"file","message"}]. */

@@ -326,7 +326,7 @@ static void check_mounted(const host *subject)
     verdict result;
     size_t i;
 
-    if (!json_is_array(paths)) /* 0.3.0, or /etc/fstab can't be read */
+    if (!json_is_array(paths)) /* /etc/fstab can't be read */
         return;
     result = begin_verdict(CX_CHECK_FILESYSTEM_MOUNTED);
     json_array_foreach (paths, i, item) {
@@ -604,7 +604,7 @@ void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *
         check_watch(&subject, NULL);
         return;
     }
-    if (!json_is_object(subject.facts)) /* an earlier version, or a node of a local cluster */
+    if (!json_is_object(subject.facts)) /* no answer, or a node of a local cluster */
         return;
     filesystems = list_filesystems(&subject);
     if (is_known(&subject, "filesystems")) {

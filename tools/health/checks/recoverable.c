@@ -157,7 +157,7 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
     bool is_of_cluster = json_is_true(json_object_get(kit, "of_cluster"));
 
     judge_lapse(inquiry, service, note, copy, period);
-    /* Releases before 0.3.0 have noted no copies, and `run` finds nothing due after their backup. */
+    /* The note that a backup before 0.3.0 has left on disk names no copies, and `run` finds nothing due after that backup. */
     if (copies == NULL && json_is_string(last)) {
         add_reason(inquiry, "no_backup",
                    cx_format("the newest backup of %s is of an earlier release, which has not "
@@ -201,8 +201,7 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
                       what, cx_json_text_or_empty(kit, "made_at"),
                       is_of_cluster ? "`sudo caxton backup run`"
                                     : "`sudo caxton backup kit` makes a new kit"));
-    /* A node that was not restarted after its upgrade says nothing about the kit's format. */
-    if (kit_format > 0 && cx_json_int_or_zero(copy, "format") > kit_format)
+    if (json_is_object(kit) && cx_json_int_or_zero(copy, "format") > kit_format)
         add_reason(
             inquiry, "old_kit",
             cx_format("the recovery kit can't restore the newest backup of %s without cx, "
@@ -274,14 +273,13 @@ static void judge_kit_formats(struct inquiry *inquiry, const json_t *kit)
                                      : "`sudo caxton backup kit` makes a new kit"));
 }
 
-/* Returns the note that an earlier cx has made the kit, or NULL. A node of 0.6.0 has no `formats`, and does not say whose kit it is. */
+/* Returns the note that an earlier cx has made the kit, or NULL. */
 static json_t *describe_older_kit(const struct inquiry *inquiry)
 {
     const json_t *kit = json_object_get(inquiry->facts, "kit"), *cx = json_object_get(kit, "cx");
     const char *version = cx_json_text_or_empty(inquiry->node, "version");
 
-    if (!json_is_object(kit) || json_object_get(inquiry->facts, "formats") == NULL ||
-        json_object_get(inquiry->reasons, "old_kit") != NULL ||
+    if (!json_is_object(kit) || json_object_get(inquiry->reasons, "old_kit") != NULL ||
         strverscmp(cx_json_text_or_empty(cx, "version"), version) >= 0)
         return NULL;
     return json_sprintf(
@@ -371,13 +369,6 @@ static void find_reasons(struct inquiry *inquiry, const json_t *node)
     const json_t *pending = json_array_get(json_object_get(inquiry->facts, "pending"), 0);
     bool has_backup;
 
-    if (!json_is_object(inquiry->facts)) {
-        add_reason(
-            inquiry, "earlier_release",
-            cx_format("this host runs cx %s, which does not report on its backups: upgrade it",
-                      cx_json_text_or_empty(node, "version")));
-        return;
-    }
     judge_findings(inquiry);
     if (json_is_string(pending))
         add_reason(inquiry, "recovering",

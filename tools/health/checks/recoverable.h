@@ -3,7 +3,7 @@
  *
  * It is ok only if everything holds. Otherwise it is a warning whose message has each reason with its command, and whose
  * `parts` name the reasons; it is unknown for a node that does not answer. Until the cluster has a recovery kit, the warning is
- * `informational`, so that set-ups of earlier releases keep their exit status and get no new alert. `value` counts the reasons
+ * `informational`, so that a cluster which is not set up for recovery keeps its exit status and gets no alert. `value` counts the reasons
  * that raise the alert: a backup that is missing or late has an alert of its own.
  *
  * Pure: no clock, no I/O. */

@@ -80,14 +80,9 @@ static void describe_fault(const json_t *item, struct findings *findings)
                        detail, name);
 }
 
-/* Nodes up to 0.3.0 send no `exit`, only this text. */
 static bool has_exit(const json_t *item, int status)
 {
-    CX_AUTO(cx_free) char *old_text = cx_format("exit status %d", status);
-    const json_t *field = json_object_get(item, "exit");
-
-    return field != NULL ? json_integer_value(field) == status
-                         : cx_json_has_text(item, "detail", old_text);
+    return cx_json_int_or_zero(item, "exit") == status;
 }
 
 /* Whether a finding gives the reason why a timed backup has ended with exit status 1. */
@@ -178,7 +173,7 @@ static void find_overdue_backup(const cx_health_policy *policy, const json_t *ba
             last[0] != '\0' ? last : since);
 }
 
-/* Release 0.3.0 has no findings, and only marks a copy as damaged. */
+/* Adds the node's findings. A damage that was confirmed is no finding, but still counts while it concerns the last backup. */
 static void add_recorded(const json_t *node, struct findings *findings)
 {
     const json_t *recovery = json_object_get(node, "recovery"), *each;

@@ -1,5 +1,5 @@
 /* The reasons of the check `recoverable` that are about data in no backup. `note` is recovery.unsaved of the node's answer;
- * NULL for a release that does not look. Each returns a reason that the caller owns, or NULL.
+ * NULL where the node can keep no notes. Each returns a reason that the caller owns, or NULL.
  *
  * Pure: no clock, no I/O. */
 #pragma once
