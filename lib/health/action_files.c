@@ -99,7 +99,7 @@ static json_t *describe_receiver(const json_t *definition)
     json_t *how = json_pack("[O, O, I, I, b]", whom, definition, cx_fingerprint(secrets.token),
                             cx_fingerprint(secrets.password), is_usable);
 
-    /* A body may name the chat or the user. Other receivers keep the fingerprint of earlier releases. */
+    /* A body may name the chat or the user. Other receivers must keep the fingerprint that saved notices have. */
     if (json_object_get(definition, "body") != NULL)
         json_array_append_new(whom, json_pack("[O, I]", json_object_get(definition, "body"),
                                               cx_fingerprint(secrets.of_body)));

@@ -212,7 +212,8 @@ static void add_harm(const struct listing *listing, int place_size)
     const char *reason =
         json_string_value(json_object_get(json_object_get(listing->entry, "states"), "harmed"));
     const int64_t whole_ms = cx_json_time_or_zero(listing->entry, "harm_whole_at");
-    char whole_at[CX_TIME_TEXT_SIZE] = "TIME"; /* an earlier release has it only in the reason */
+    char whole_at[CX_TIME_TEXT_SIZE] =
+        "TIME"; /* findings that an earlier release has stored have it only in the reason */
 
     if (reason == NULL)
         return;

@@ -38,8 +38,7 @@ function withoutRepeats(rows) {
 
 function drawBackupsVerdict(time) {
   const element = byId('backups-verdict');
-  element.hidden = !state.backups;
-  if (element.hidden) return; // behind a proxy, a watcher of an earlier release may answer
+  element.hidden = false;
   setTone(element, BACKUP_TONES[state.backups.verdict] ?? 'unknown');
   setText(element.querySelector('.sign'), textOf(state.backups.mark));
   setText(element.querySelector('.state-word'), textOf(state.backups.message).replaceAll('`', ''));

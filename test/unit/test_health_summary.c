@@ -395,7 +395,7 @@ static void a_script_gets_each_command_with_its_place(void **state)
     (void)state;
     assert_advice(&scene, "");
     add_check(&scene, "node", "a", "recoverable", "warning",
-              "old: `sudo cx-backup kit`; `sudo cx-backup create --service shop`");
+              "old: `sudo caxton backup kit`; `sudo caxton backup create --service shop`");
     add_check(&scene, "node", "b", "recoverable", "warning", "old: `sudo caxton backup kit`");
     add_check(&scene, "service", "a", "shop.in_service", "warning", "out");
     add_check(&scene, "service", "b", "shop.in_service", "warning", "out");
@@ -422,10 +422,10 @@ static void only_known_commands_with_plain_names_become_advice(void **state)
     (void)state;
     add_check(
         &scene, "node", "a", "recoverable", "warning",
-        "the last drill failed (`touch x` `sudo cx-backup run; id` `sudo journalctl -u $(id)` "
+        "the last drill failed (`touch x` `sudo caxton backup run; id` `sudo journalctl -u $(id)` "
         "`sudo journalctl -u --rotate` `sudo systemctl start poweroff.target` `): "
         "`sudo caxton backup drill`");
-    add_check(&scene, "service", "a;id", "s$(id).page", "warning", "`sudo cx-backup run`");
+    add_check(&scene, "service", "a;id", "s$(id).page", "warning", "`sudo caxton backup run`");
     assert_advice(&scene, "host a: sudo caxton backup drill\n"
                           "host a: sudo caxton runbook backup-failure\n"
                           "any : caxton health services --all NAME\n");

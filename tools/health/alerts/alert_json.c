@@ -190,7 +190,7 @@ static bool check_parts(const json_t *parts, const char *where, cx_err *err)
     return true;
 }
 
-/* What earlier releases have not saved. */
+/* Reads the fields that are optional, since the saved alerts of earlier releases lack them. */
 static void read_folding(const json_t *json, cx_alert *alert)
 {
     const json_t *failures = json_object_get(json, "failures");

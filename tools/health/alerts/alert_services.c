@@ -248,7 +248,7 @@ static void look_at_service(const cx_alerts *alerts, const cx_alert_rules *rules
 static const json_t *find_result(const json_t *checks, const char *service, const json_t *failure)
 {
     const char *part = cx_json_text_or_empty(failure, "part");
-    /* Release 0.3.0 has saved only the part, "CHECK on NODE". */
+    /* A failure that 0.3.0 has saved in health.db has only its part, "CHECK on NODE". */
     CX_AUTO(cx_free) char *guess = cx_format("%s.%.*s", service, (int)strcspn(part, " "), part);
     const char *name =
         json_object_get(failure, "check") != NULL ? cx_json_text_or_empty(failure, "check") : guess;

@@ -70,7 +70,7 @@ bool health_asks_node(const cx_config *config)
     return cx_config_is_workstation(config) || (access(database, R_OK) != 0 && errno == EACCES);
 }
 
-/* Prints the result once the watchers have stored it. A node has seen to that, unless it is of 0.3.0. */
+/* Prints the result once the watchers have stored it. A result that comes from a node has been spread already. */
 static bool spread_and_emit(cx_run *run, const cx_config *config, json_t *result, cx_err *err)
 {
     CX_AUTO(cx_api_close) cx_api *api = NULL;

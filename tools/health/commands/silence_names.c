@@ -109,7 +109,7 @@ static void add_from_watcher(const cx_run *run, const cx_config *config, struct 
     add_websites(&names->subjects, json_object_get(alerts, "hosts"));
     add_visited_sites(&names->subjects, json_object_get(alerts, "alerts"));
     add_keys(&names->hosts, json_object_get(alerts, "hosts"));
-    names->has_all_alerts = json_object_get(state, "rules") != NULL; /* 0.3.0 lists none */
+    names->has_all_alerts = json_is_object(state);
     names->has_all_subjects |= json_object_size(json_object_get(alerts, "hosts")) > 0;
 }
 

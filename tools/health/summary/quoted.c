@@ -57,7 +57,6 @@ static const struct {
     {"host", "sudo systemctl status --failed"},
     {"host", "sudo systemctl unmask caxton-* caxton-*"},
     {"host", "sudo systemctl unmask cx-* cx-*"},
-    {"host", "systemctl status --failed"}, /* from a node of 0.6.0 or earlier */
 };
 
 static bool has_form(const char *text, const char *form)
@@ -74,18 +73,6 @@ static bool has_form(const char *text, const char *form)
     return *text == '\0';
 }
 
-/* A node of an earlier release writes `cx-backup run` for `caxton backup run`. */
-static void copy_as_words(const char *text, int size, quoted_command *command)
-{
-    int sudo = cx_starts_with(text, "sudo ") ? (int)strlen("sudo ") : 0;
-    int skipped = sudo + (cx_starts_with(text + sudo, "cx-") ? (int)strlen("cx-") : 0);
-
-    if (snprintf(command->text, sizeof command->text, "%.*s%s%.*s", sudo, text,
-                 skipped > sudo ? "caxton " : "", size - skipped,
-                 text + skipped) >= QUOTED_COMMAND_SIZE)
-        command->text[0] = '\0';
-}
-
 /* Each backtick is tried as the opening one, since a node's text may have an odd number of them. */
 bool quoted_next_command(const char **message, quoted_command *command)
 {
@@ -96,7 +83,7 @@ bool quoted_next_command(const char **message, quoted_command *command)
 
         if (size >= sizeof command->text)
             continue;
-        copy_as_words(start + 1, (int)size, command);
+        snprintf(command->text, sizeof command->text, "%.*s", (int)size, start + 1);
         for (size_t i = 0; i < CX_COUNT(known); i++)
             if (has_form(command->text, known[i].form)) {
                 command->run_on = known[i].run_on;
