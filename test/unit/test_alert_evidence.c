@@ -124,6 +124,24 @@ static void a_failure_ends_only_with_a_good_result_or_its_removal(void **state)
     }
 }
 
+/* Release 0.3.0 has saved a failure without the name of its check. */
+static void a_saved_failure_without_its_check_is_not_taken_for_removed(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+    const cx_alert *alert;
+
+    (void)state;
+    world_open(&world);
+    world.shop[2] = PAGE("critical", "");
+    expect_within(&world, 10, "shop is failing on node-3;");
+    alert = cx_alerts_find(world.scene.alerts, "service_down", "shop");
+    assert_int_equal(json_object_del(json_array_get(alert->failures, 0), "check"), 0);
+    world.shop[2] = PAGE("ok", ",'starting':true");
+    expect_within(&world, 3600, "");
+    world.shop[2] = PAGE("ok", "");
+    expect_within(&world, 3600, "shop has recovered on node-3;");
+}
+
 static void a_warning_that_turns_critical_gets_no_all_clear(void **state)
 {
     CX_AUTO(world_close) struct world world;
@@ -236,6 +254,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failure_ends_only_with_a_good_result_or_its_removal),
+        cmocka_unit_test(a_saved_failure_without_its_check_is_not_taken_for_removed),
         cmocka_unit_test(a_warning_that_turns_critical_gets_no_all_clear),
         cmocka_unit_test(a_site_that_all_hosts_check_pages_once_and_a_local_copy_each_time),
         cmocka_unit_test(a_blocked_path_is_named_so_and_does_not_hide_the_hosts_death),
