@@ -48,10 +48,12 @@ disk() {
         \"GET /api/v1/agents\": {json: {agents: [], count: 0}}}"
 }
 
-# watcher NUMBER
+# watcher NUMBER [TREE]: today's watcher, or the one that is built in that tree of sources.
 watcher() {
+    local program=(cx-health)
+    [[ -z ${2-} ]] || program=(env "CX_SHARE=$2/share" "$2/build/cx-health")
     CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml start_daemon "watch-$1" \
-        cx-health watch --policy "$HEALTH" --alerts "$(alerts_of "$1")"
+        "${program[@]}" watch --policy "$HEALTH" --alerts "$(alerts_of "$1")"
 }
 
 # alerts_of NUMBER: the alerts.yaml of that host: its own, if the test has made one, else the common one.
@@ -65,6 +67,7 @@ watching() {
 }
 
 # three [CHANGE NUMBER…]: three hosts with watchers. On the named ones, alerts.yaml has that change (sed).
+# With FIRST_TREE, the watchers are those of that tree.
 three() {
     new_receiver
     write_policies
@@ -78,7 +81,7 @@ three() {
     done
     for number in 1 2 3; do
         wait_until 10 sees "node-$number" 3 alive
-        watcher "$number"
+        watcher "$number" "${FIRST_TREE-}"
     done
     for number in 1 2 3; do
         wait_until 15 watching "$number" 3
@@ -376,4 +379,31 @@ all_come_once() {
     wait_until 30 grep -q '"alerts_not_delivered".*"resolved".*"node-1"' "$BATS_TEST_TMPDIR/watch-3.log"
     all_looked
     assert_equal "$(reports)" '"firing node-3 resolved node-1"'
+}
+
+# ---- beside watchers of the last release
+
+# replace_watcher NUMBER [TREE]
+replace_watcher() {
+    stop_daemon "watch-$1"
+    watcher "$@"
+    wait_until 15 watching "$1" 3
+    all_looked
+}
+
+@test "while the watchers are upgraded and rolled back, every alert and every all-clear arrives once" {
+    need_release last
+    FIRST_TREE=$(build_release last build/cx-health)
+    three
+    replace_watcher 1
+    disks 95
+    wait_until 20 sorted_pages "$ALL_FIRE"
+
+    replace_watcher 2
+    replace_watcher 1 "$FIRST_TREE"
+    disks 50
+
+    wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
+    all_looked
+    sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
 }
