@@ -1,6 +1,6 @@
 /* Author: who has written a run (run.h), or a beat.
  *
- *   author: {kind, name, role, serial}   from a certificate. `revoked` is added when it is told. Runs of 0.3.0 have none
+ *   author: {kind, name, role, serial}   from a certificate. `revoked` is added when it is told. Runs that 0.3.0 has stored have none
  *   signature: {certificate, signature, details}
  *
  * A node that is sent a run knows the sender by TLS. Whoever hears of the run from that node has only the signature, which covers

@@ -29,7 +29,6 @@ struct round {
         const cx_api_node *node;
     } * questions;
     size_t open, open_alive; /* questions without an answer yet */
-    size_t not_found;
     int64_t expected;
     json_t *answers; /* by node id; null: none */
     size_t answered;
@@ -74,8 +73,6 @@ static void on_answer(json_t **answer, const cx_err *error, void *arg)
     if (*answer != NULL) {
         json_object_set(round->answers, question->node->node_id, *answer);
         round->answered++;
-    } else if (error->code == CX_NOT_FOUND) {
-        round->not_found++;
     } else if (round->error.code == CX_OK) {
         round->error = *error;
     }
@@ -86,7 +83,7 @@ static void on_answer(json_t **answer, const cx_err *error, void *arg)
     round->open_alive -= is_alive(question->node);
     if (round->open == 0)
         cx_timer_set(round->grace, 0);
-    else if (is_majority(round, round->answered + round->not_found))
+    else if (is_majority(round, round->answered))
         cx_timer_set(round->grace, round->open_alive > 0 ? GRACE_MS : 0);
 }
 
@@ -115,7 +112,7 @@ static bool ask_nodes(cx_api *api, const char *path, const json_t *body, int64_t
                        timeout_ms, on_answer, &round->questions[i]);
     event_base_dispatch(round->loop);
     cx_http_loop_close(&http);
-    if (round->answered + round->not_found > 0)
+    if (round->answered > 0)
         return true;
     *err = round->error;
     return false;
@@ -132,7 +129,6 @@ static cx_runs_reach reach_of(const struct round *round)
     return (cx_runs_reach){.nodes = round->answered,
                            .is_majority = is_majority(round, round->answered),
                            .is_in_time = is_majority(round, in_time),
-                           .has_old_node = round->not_found > 0,
                            .was_refused = round->was_refused};
 }
 

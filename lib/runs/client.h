@@ -14,13 +14,12 @@ typedef struct cx_runs_reach {
     size_t nodes;
     bool is_majority;
     bool is_in_time;   /* the clocks of a majority are within CX_RUN_AHEAD_MS of ours */
-    bool has_old_node; /* a member is of a release that keeps no runs */
     bool was_refused;  /* a node has denied the right, as when the id is that of another author */
 } cx_runs_reach;
 
 const char *cx_runs_own_node(const cx_config *config); /* "" on a workstation */
 
-/* These fail when no node answers. A save signs the run as the caller. Nodes of earlier releases answer, but do not count in `reach`. */
+/* These fail when no node answers. A save signs the run as the caller. */
 CX_MUST_CHECK bool cx_runs_save(cx_api *api, const json_t *run, int64_t timeout_ms,
                                 cx_runs_reach *reach, cx_err *err);
 /* The same for a run of a job or of patching, which counts only from a host or an owner: the host's node signs it, if we can

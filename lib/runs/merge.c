@@ -24,11 +24,6 @@ static const json_t *author_of(const json_t *run)
     return json_object_get(run, "author");
 }
 
-static bool keeps_authors(const json_t *answer)
-{
-    return json_is_object(json_object_get(answer, "job_hosts"));
-}
-
 static bool is_open(const json_t *run)
 {
     return cx_run_has_status(run, "running") || cx_run_is_given_up(run);
@@ -48,7 +43,7 @@ static json_t *weigh_copy(const json_t *told, const json_t *answer, const json_t
     CX_AUTO(cx_json_free) json_t *run = json_copy((json_t *)told);
 
     json_object_del(run, "ignored");
-    if (!keeps_authors(answer) || !json_is_object(author_of(run)))
+    if (!json_is_object(author_of(run)))
         json_object_del(run, "author");
     if (signer != NULL) {
         json_object_del(run, "proof");
@@ -67,7 +62,7 @@ static json_t *weigh_copy(const json_t *told, const json_t *answer, const json_t
 
 /* ---- two copies of one id */
 
-/* Runs of 0.3.0 have only a host. */
+/* Compares the hosts where an author is missing: the runs that 0.3.0 has stored in runs.db have none. */
 static bool has_same_writer(const json_t *run, const json_t *other)
 {
     const json_t *author = author_of(run);
@@ -163,23 +158,6 @@ static bool is_stop_by_retired(const cx_trust *trust, const json_t *run)
            cx_trust_is_retired(trust, cx_json_text_or_empty(author_of(run), "serial"));
 }
 
-/* A node of 0.3.0 signs no runs, and does not note from whom it has one. */
-static bool is_old_node(const struct hearing *hearing, const char *node_id)
-{
-    const json_t *answer = json_object_get(hearing->answers, node_id);
-
-    return json_is_object(answer) && !keeps_authors(answer);
-}
-
-/* A host whose own node is old believes hearsay: it has nothing better of other hosts, and would start a planned time again. */
-static bool lacks_proof(const struct hearing *hearing, const json_t *run)
-{
-    const json_t *answer = json_object_get(hearing->answers, cx_run_host(run));
-
-    return proof_of(run) == HEARSAY && !is_old_node(hearing, hearing->reader->node_id) &&
-           (answer == NULL || keeps_authors(answer) || json_object_get(run, "signature") != NULL);
-}
-
 /* NULL: it counts. */
 static const char *why_ignored(const struct hearing *hearing, const json_t *run)
 {
@@ -190,10 +168,10 @@ static const char *why_ignored(const struct hearing *hearing, const json_t *run)
     if (!cx_run_is_watched(run) || cx_run_is_removed(run))
         return NULL;
     /* Any node may pause a job, and a pause must outlast the certificate that has signed it. */
-    if (lacks_proof(hearing, run) && !cx_run_has_kind(run, "pause") &&
+    if (proof_of(run) == HEARSAY && !cx_run_has_kind(run, "pause") &&
         !is_stop_by_retired(hearing->reader->trust, run))
         return "nothing proves who has stored it";
-    if (!cx_author_has_host_rights(author_of(run)) && !is_old_node(hearing, host))
+    if (!cx_author_has_host_rights(author_of(run)))
         return "it was stored by a person who is no owner";
     if (cx_run_has_kind(run, "job") && host[0] != '\0' &&
         !(is_job_of_service(run) &&
@@ -263,7 +241,7 @@ static void merge_copy(struct hearing *hearing, json_t *run)
 static void hear_answer(struct hearing *hearing, const char *teller)
 {
     CX_AUTO(cx_json_free) json_t *answer = json_copy(json_object_get(hearing->answers, teller));
-    bool is_own = keeps_authors(answer) && strcmp(teller, hearing->reader->node_id) == 0;
+    bool is_own = strcmp(teller, hearing->reader->node_id) == 0;
     const json_t *told;
     cx_err ignored;
     size_t at;

@@ -29,6 +29,5 @@ CX_MUST_CHECK bool cx_run_update(const json_t *stored, const json_t *run, json_t
                                  cx_err *err);
 
 /* answers: an object with a key for each node that was asked, by the name in its certificate. The value is null, or
- * {"node_id","runs","job_hosts"}; nodes of 0.3.0 have no "job_hosts". Returns one run of each id, settled, and none that
- * cx_run_check refuses. New reference. */
+ * {"node_id","runs","job_hosts"}. Returns one run of each id, settled, and none that cx_run_check refuses. New reference. */
 json_t *cx_runs_from_answers(const json_t *answers, const cx_runs_reader *reader);

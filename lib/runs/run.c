@@ -204,7 +204,7 @@ json_t *cx_run_new_removal(const json_t *run, const char *by, int64_t now_ms)
         json_object_set(removal, "attempt", json_object_get(run, "attempt"));
         json_object_set_new(removal, "planned_at", cx_json_time(planned_ms));
     }
-    /* Nodes of 0.3.0 know no removal: they keep the higher rev, and act on no run that is ok. */
+    /* A removal is a run that has ended well, so nothing acts on it, and no later rev can follow it. */
     cx_run_end(removal, "ok", -1, cx_bytes_of(""), now_ms);
     json_object_set_new(removal, "rev", json_integer(CX_RUN_REV_MAX));
     json_object_set_new(removal, "removed", json_true());

@@ -270,15 +270,7 @@ has_ended_well() { # SERVICE
     assert_versions blog 6 6 6
 }
 
-@test "rolling: the lock of earlier releases excludes both ways; a service's run outlasts a restart of all nodes" {
-    start_typing old node-2 "cx-lock run cluster --reason 'an earlier release' -- sh -c 'echo held; until [ -e /run/enough ]; do sleep 0.2; done'"
-    await_line old held
-    run --separate-stderr upgrade node-1 --service shop --to 9
-    assert_error busy
-    [[ $stderr == *"an earlier release"* ]]
-    on node-2 touch /run/enough
-    await_success old
-
+@test "rolling: a service's run excludes the lock of the cluster, and outlasts a restart of all nodes" {
     start_typing shop node-1 "sudo caxton rolling-upgrade --service shop --to 9 --canary-duration 20s --batch-delay 0s"
     await_line shop verify_cluster_health
     run --separate-stderr as_user node-2 "cx-lock run cluster -- true"

@@ -163,9 +163,12 @@ static void the_copy_that_knows_most_counts(void **state)
     json_t *stale = json_pack("[o, o, o]", run_of("shop.a", noon, "running", CX_RUN_STARTED),
                               run_of("shop.b", noon + 1 * SECOND, "running", CX_RUN_STARTED),
                               run_of("shop.c", noon + 2 * SECOND, "running", CX_RUN_STARTED));
-    CX_AUTO(cx_json_free) json_t *fresh = json_deep_copy(stale);
+    CX_AUTO(cx_json_free) json_t *fresh = NULL;
 
     (void)state;
+    for (size_t i = 0; i < json_array_size(stale); i++)
+        json_object_set_new(json_array_get(stale, i), "node_id", json_string("two"));
+    fresh = json_deep_copy(stale);
     cx_run_end(json_array_get(fresh, 0), "ok", 0, cx_bytes_of(""), noon);
     json_object_set_new(json_array_get(fresh, 1), "alive", json_true());
     answers = json_pack("{s:{s:O}, s:{s:O}, s:{s:O}}", "one", "runs", stale, "two", "runs", fresh,
@@ -209,8 +212,7 @@ static void a_node_that_lies_changes_no_run_of_another(void **state)
         CX_AUTO(cx_json_free) json_t *alone = read_from_two_nodes(NULL, run_by(claims[i], "ok", 9));
         CX_AUTO(cx_json_free) json_t *stored = run_by("one", "failed", 3), *updated = NULL;
         CX_AUTO(cx_json_free) json_t *lie = run_by(claims[i], "ok", 9);
-        CX_AUTO(cx_json_free)
-        json_t *answer = json_pack("{s:s, s:{}}", "node_id", "two", "job_hosts");
+        CX_AUTO(cx_json_free) json_t *answer = json_pack("{s:s}", "node_id", "two");
         CX_AUTO(cx_json_free)
         json_t *pulled = cx_run_from_answer(lie, answer, &(cx_runs_reader){0});
         cx_err err;
@@ -222,6 +224,29 @@ static void a_node_that_lies_changes_no_run_of_another(void **state)
         (void)!cx_run_update(stored, pulled, &updated, &err);
         assert_null(updated);
     }
+}
+
+/* Reads a run of node three without an author, as 0.3.0 has stored it, from the answer of `teller`. Takes the other answers. */
+static bool counts_without_author(const char *teller, json_t *others)
+{
+    CX_AUTO(cx_json_free) json_t *run = run_by("three", "ok", 3), *answers = others, *runs = NULL;
+
+    json_object_del(run, "author");
+    json_object_set_new(answers, teller, json_pack("{s:[O]}", "runs", run));
+    runs = read_answers(answers);
+    assert_int_equal(json_array_size(runs), 1);
+    return !cx_run_is_ignored(json_array_get(runs, 0));
+}
+
+static void an_unsigned_run_counts_only_from_its_host_or_the_own_node(void **state)
+{
+    (void)state;
+    assert_true(counts_without_author("one", json_object()));
+    assert_true(counts_without_author("three", json_object()));
+    assert_false(counts_without_author("two", json_object()));
+    assert_false(counts_without_author("two", json_pack("{s:n}", "three")));
+    assert_false(counts_without_author("two", json_pack("{s:{}}", "three")));
+    assert_false(counts_without_author("two", json_pack("{s:{}}", "one")));
 }
 
 static void an_ignored_run_holds_back_no_start_and_its_past_is_not_missed(void **state)
@@ -318,6 +343,7 @@ int main(void)
         cmocka_unit_test(a_job_at_half_past_two_runs_once_when_the_clocks_change),
         cmocka_unit_test(the_copy_that_knows_most_counts),
         cmocka_unit_test(a_node_that_lies_changes_no_run_of_another),
+        cmocka_unit_test(an_unsigned_run_counts_only_from_its_host_or_the_own_node),
         cmocka_unit_test(an_ignored_run_holds_back_no_start_and_its_past_is_not_missed),
         cmocka_unit_test(every_time_and_the_rev_of_a_run_are_bounded),
         cmocka_unit_test(frequent_jobs_push_out_neither_failures_nor_rare_runs),

@@ -262,22 +262,3 @@ void lock_once_save_run(const lock_once *once, const json_t *record, int64_t tim
     if (!cx_runs_save(once->scope->api, record, timeout_ms, &reach, &err))
         log_event(once, LOG_INFO, "not recorded", err.message);
 }
-
-bool lock_has_old_member(lock_scope *scope)
-{
-    CX_AUTO(cx_json_free) json_t *cluster = NULL;
-    cx_err unknown;
-    size_t at;
-    json_t *member;
-
-    if (!cx_api_cluster(scope->api, CX_LEASE_CALL_MS, &cluster, &unknown))
-        return false;
-    json_array_foreach (json_object_get(cluster, "members"), at, member) {
-        const char *version = cx_json_text_or_empty(json_object_get(member, "tags"), "version");
-
-        if (cx_json_has_text(member, "status", "alive") &&
-            (cx_starts_with(version, "0.1.") || cx_starts_with(version, "0.2.")))
-            return true;
-    }
-    return false;
-}

@@ -44,6 +44,3 @@ void lock_once_note_skipped(const lock_once *once, const char *reason);
 json_t *lock_once_begin_run(const lock_once *once, int64_t fence);
 /* The job does not depend on its record, so a failure is only logged. */
 void lock_once_save_run(const lock_once *once, const json_t *record, int64_t timeout_ms);
-
-/* True while a member has release 0.2.0 or 0.1.0. Their cx-lock reads no records. */
-bool lock_has_old_member(lock_scope *scope);

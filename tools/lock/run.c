@@ -114,22 +114,6 @@ static bool run_leased(cx_run *run, cx_lease_client *lease, const struct run_opt
                supervise_command((struct locked_command){run, NULL}, lease, option, &outcome, err));
 }
 
-/* Hosts of release 0.2.0 skip a job only while its lease is held. The same owner takes the lease
- * anew, without a gap in which another host could have it. */
-static bool keep_for_old_hosts(lock_once *once)
-{
-    CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
-    cx_lease_request rest = *once->request;
-    lock_scope *scope = once->scope;
-    cx_err err;
-
-    rest.reason = "it has run: --once";
-    rest.ttl_ms = once->tick.started_ms + once->once_ms * 3 / 4 - cx_wall_ms();
-    return rest.ttl_ms >= CX_LEASE_TTL_MIN_MS && lock_has_old_member(scope) &&
-           cx_lease_open(scope->api, &scope->nodes, scope->expected, &rest, &lease, &err) &&
-           cx_lease_acquire(lease, 0, NULL, NULL, &err);
-}
-
 static bool run_recorded(cx_run *run, cx_lease_client *lease, const struct run_options *option,
                          lock_once *once, cx_supervision *outcome, cx_err *err)
 {
@@ -183,8 +167,6 @@ static bool run_once(cx_run *run, cx_lease_client *lease, const struct run_optio
         done = run_recorded(run, lease, option, once, &outcome, err);
     if (!outcome.has_started)
         lock_once_forget(once);
-    else if (done && keep_for_old_hosts(once))
-        return true;
     return release_lease(run, lease, done);
 }
 

@@ -56,8 +56,6 @@ static void add_jobs(json_t *catalog, const json_t *description, const char *nod
         job = json_object_get(catalog, name);
         if (node_id != NULL && !cx_json_list_has(json_object_get(job, "hosts"), node_id))
             json_array_append_new(json_object_get(job, "hosts"), cx_json_text(node_id));
-        if (json_object_get(keys, "enabled") == NULL)
-            json_object_set_new(job, "old_host", cx_json_text(node_id));
     }
 }
 

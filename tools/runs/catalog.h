@@ -3,8 +3,7 @@
 
 #include "api/client.h"
 
-/* {"SERVICE.JOB":{"name","service","schedule","timezone","enabled","next_at","hosts"}}. A job also has "old_host" if one of its
- * hosts has a release that knows no requests (runs/request.h). New reference. */
+/* {"SERVICE.JOB":{"name","service","schedule","timezone","enabled","next_at","hosts"}}. New reference. */
 CX_MUST_CHECK bool catalog_load(cx_api *api, json_t **catalog, cx_err *err);
 /* Whether `name` is that of the job, with or without its service. */
 bool catalog_is_named(const json_t *job, const char *name);

@@ -107,13 +107,8 @@ static bool set_pause(cx_run *run, bool pauses, const char *reason, cx_err *err)
         !catalog_find(control.catalog, run->args[0], &job, err))
         return false;
 
-    const char *name = cx_json_text_or_empty(job, "name"),
-               *old_host = cx_json_text_or_empty(job, "old_host");
+    const char *name = cx_json_text_or_empty(job, "name");
 
-    if (pauses && old_host[0] != '\0')
-        return cx_fail(err, CX_UNAVAILABLE, "%s has an earlier release, and would still run %s",
-                       old_host, name) ||
-               cx_hint(err, "upgrade that host first");
     if (!begin_request(&control, CX_REQUEST_PAUSE, name, &last, &request, err))
         return false;
     json_object_set_new(request, "paused", json_boolean(pauses));

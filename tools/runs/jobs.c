@@ -12,7 +12,6 @@ static void add_state(json_t *job, const json_t *runs)
     const json_t *last = plan_last_run(runs, name);
     bool is_paused = cx_request_pauses(pause);
 
-    json_object_del(job, "old_host");
     json_object_set_new(job, "paused", json_boolean(is_paused));
     if (is_paused)
         json_object_set_new(job, "pause",

@@ -205,7 +205,7 @@ static void finish_job(void *arg)
 
 /* ---- catching up */
 
-/* A peer that has failed, perhaps because it is of an earlier release, is passed over until the members change. */
+/* A peer that has failed is passed over until the members change. */
 static void end_pull(node_runs *runs, bool ok, bool has_more)
 {
     cx_free(&runs->pulled_from);
@@ -248,9 +248,8 @@ static void on_page(const json_t *answer, const cx_err *err, void *arg)
             json_array_append_new(checked, json_deep_copy(run));
     node_runs_ask(
         runs, NODE_RUNS_PUT,
-        json_pack("{s:o, s:{s:s, s:o*}, s:{s:s, s:o, s:I}}", "runs", checked, "teller", "node_id",
-                  runs->pulled_from, "job_hosts",
-                  json_deep_copy(json_object_get(answer, "job_hosts")), "cursor", "node_id",
+        json_pack("{s:o, s:{s:s}, s:{s:s, s:o, s:I}}", "runs", checked, "teller", "node_id",
+                  runs->pulled_from, "cursor", "node_id",
                   runs->pulled_from, "store", cx_json_text_n(store, strnlen(store, STORE_ID_MAX)),
                   "seq", (json_int_t)cx_json_int_or_zero(answer, "seq")),
         json_is_true(json_object_get(answer, "more")) ? on_page_stored : on_last_stored, runs);

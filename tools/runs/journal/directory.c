@@ -63,7 +63,7 @@ static void add_homes(cx_list *places, const char *cluster, bool is_host_root)
     CX_AUTO(cx_free) char *by_xdg = place_below(getenv("XDG_STATE_HOME"), "", cluster);
     CX_AUTO(cx_free) char *by_home = place_below(getenv("HOME"), "/.local/state", cluster);
     CX_AUTO(cx_free) char *by_account = cx_format("%s/.local/state/cx/runs/%s", user.home, cluster);
-    /* Releases up to 0.3.0 wrote here when they had no $HOME. */
+    /* The journals that releases up to 0.3.0 have stored without a $HOME are here. */
     CX_AUTO(cx_free) char *without_home = place_below("/.local/state", "", cluster);
 
     if (is_host_root) /* the unit that goes on after a boot has another environment */

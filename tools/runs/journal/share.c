@@ -28,9 +28,9 @@ static bool save_directory(cx_run *run, const void *parsed, cx_err *err)
     if (!run->dry_run &&
         !journal_send(api, record, cx_timeout_for(run, CX_RUNS_CALL_MS), &reach, err))
         return false;
-    document = json_pack("{s:b, s:O, s:I, s:b, s:b}", "changed", run->dry_run || reach.nodes > 0,
+    document = json_pack("{s:b, s:O, s:I, s:b}", "changed", run->dry_run || reach.nodes > 0,
                          "run_id", json_object_get(record, "id"), "nodes", (json_int_t)reach.nodes,
-                         "majority", reach.is_majority, "all_nodes_keep_runs", !reach.has_old_node);
+                         "majority", reach.is_majority);
     run->answer_no = !reach.is_majority;
     return cx_emit(run, document, err);
 }

@@ -39,7 +39,7 @@ static bool parse_request(char *line, struct request *request, cx_err *err)
     return true;
 }
 
-/* Connects anew each time, as a run may change members and certificates. A cluster with a release that keeps no runs is no failure. */
+/* Connects anew each time, as a run may change members and certificates. */
 static bool send_to_cluster(const char *config_path, const char *directory)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -51,7 +51,7 @@ static bool send_to_cluster(const char *config_path, const char *directory)
     return cx_api_start(config_path, &config, &api, &ignored) &&
            journal_sign(api, directory, &run, &ignored) &&
            journal_send(api, run, CX_RUNS_CALL_MS, &reach, &ignored) &&
-           (reach.is_majority || reach.has_old_node);
+           reach.is_majority;
 }
 
 /* A run goes on when the cluster can't keep it, as its directory has all that this host needs. Returns a remark, or "". */

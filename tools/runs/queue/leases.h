@@ -1,4 +1,4 @@
-/* The leases of the queue, by way of the cx-lock in PATH. Only commands that every release has are used: a change of cx itself may
+/* The leases of the queue, by way of the cx-lock in PATH. Only commands that the releases before and after have, too, are used: a change of cx itself may
  * replace that program at any time. */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* The queue of changes. Its locks and places are leases of the cluster:
  *
- *   cluster               a change of whole hosts, of members or certificates, and every change by a release before 0.3.0
+ *   cluster               a change of whole hosts, of members or certificates
  *   cx-change.service.S   a change of the service S. The nodes grant no cx-change.* together with `cluster`
  *   cx-change.cx          a restart or upgrade of cx
  *   cx-host.NODE          the turn of a host in one of those two changes
