@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The shared store gets schema 2 when no node needs schema 1, and keeps due times from then on.
+# The shared store is migrated from schema 1 to schema 2, and keeps due times from then on.
 # bats file_tags=night
 
 export CX_TEST_STORE=postgresql
@@ -13,21 +13,12 @@ setup_file() {
 
 SINK='{"command":["stdbuf","-oL","sed","s/\"message_id\"/\"in_reply_to\"/"],"limits":{"in_flight":8}}'
 
-# schema_is 'SCHEMA [AWAITED NODE…]'
-schema_is() {
-    figure_is /api/v1/node '.store | [.schema] + .waits_for | join(" ")' "$1"
+is_migrated() {
+    figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts 2'
 }
 
 state_is() {
     figure_is "/api/v1/messages/$1" .state "$2"
-}
-
-# start_released NUMBER
-start_released() {
-    local tree
-    tree=$(build_release 0.2.0 build/cx-node)
-    PATH=$tree/build:$PATH start_node "$1"
-    NODE=$1 wait_until 20 figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts null'
 }
 
 # work_as_released STEPS: what node-2 would ask for with a release that knows schema 1.
@@ -35,32 +26,15 @@ work_as_released() {
     store sql a "SELECT FROM cx.work('node-2', 1, 1, '$1')"
 }
 
+# make_released_store: schema 1, in which the agent `counter` of node-2 has a failed message, one in flight, and one that waits.
 make_released_store() {
     store_url >/dev/null
     store sql a "$(<"$CX_ROOT/tools/node/shared/schema_1.sql") INSERT INTO cx.store VALUES (1, 'test')"
     work_as_released '[{"number":1,"verb":"greet","held":[]},{"number":2,"verb":"admit","amount":100}]'
-}
-
-# keep_sending NUMBER RECEIVER: until the file `enough` is there. No send is tried again.
-keep_sending() {
-    jq -nc --arg to "$2" 'range(20) | {receiver: $to}' >"$BATS_TEST_TMPDIR/load"
-    until [[ -e $BATS_TEST_TMPDIR/enough ]]; do
-        NODE=$1 send_lines "$BATS_TEST_TMPDIR/load" >>"$BATS_TEST_TMPDIR/answers" || echo '{}' >>"$BATS_TEST_TMPDIR/answers"
-    done
-}
-
-# end_sending PID: node-1 has accepted and done each message.
-end_sending() {
-    touch "$BATS_TEST_TMPDIR/enough"
-    wait "$1"
-    assert_equal "$(jq -r '.status // tostring' "$BATS_TEST_TMPDIR/answers" | sort -u)" accepted
-    wait_until 30 figure_is /api/v1/queues '.queues[] | select(.agent == "sink").done' "$(wc -l <"$BATS_TEST_TMPDIR/answers")"
-    run ! logged node-1 '.event == "store_away" or .event == "store_not_migrated"'
-}
-
-teardown() {
-    touch "$BATS_TEST_TMPDIR/enough"
-    end_daemons
+    work_as_released "$(jq -nc --argjson now "$(date +%s%3N)" '{agent: "counter", home: "node-2", fence: 0, at: $now} as $lane |
+        [(("failed", "begun", "waits") | {verb: "accept", id: ., receiver: "counter", sender: "test", performative: "request", content: "1"}),
+         {verb: "take", amount: 2}] | to_entries | map(.value + $lane + {number: (.key + 1)})')"
+    work_as_released '[{"number":1,"verb":"finish","agent":"counter","id":"failed","fence":0,"state":"failed","total":"failed","at":'"$(date -d '2 days ago' +%s%3N)}]"
 }
 
 postgres() {
@@ -68,35 +42,15 @@ postgres() {
     "${programs[-1]}/$1" -d "$(store_url)" "${@:2}"
 }
 
-@test "the store migrates when its last node is upgraded, under load, with waiting, in-flight and failed messages" {
+@test "the first node migrates a store of schema 1, with its waiting, in-flight and failed messages" {
     make_released_store
-    work_as_released "$(jq -nc --argjson now "$(date +%s%3N)" '{agent: "counter", home: "node-2", fence: 0, at: $now} as $lane |
-        [(("failed", "begun", "waits") | {verb: "accept", id: ., receiver: "counter", sender: "test", performative: "request", content: "1"}),
-         {verb: "take", amount: 2}] | to_entries | map(.value + $lane + {number: (.key + 1)})')"
-    work_as_released '[{"number":1,"verb":"finish","agent":"counter","id":"failed","fence":0,"state":"failed","total":"failed","at":'"$(date -d '2 days ago' +%s%3N)}]"
 
     nodes_up 1
-    wait_until 10 schema_is '1 node-2'
-    deploy sink "$SINK"
-    run send_message '{"receiver":"sink","delay":"1h"}'
-    assert_json .error.code unavailable
-    # What an agent sends for later is refused too, and a pause holds up the lane until the migration.
-    deploy teller '{"command":["jq","-c","--unbuffered","if .content then {receiver: \"sink\", delay: \"1h\"}, {in_reply_to: .message_id} else {in_reply_to: .message_id, later: \"1h\"} end"]}'
-    run send_message '{"receiver":"teller","content":true}' 10s
-    assert_json .status failed
-    assert_output --partial 'a message of the agent was refused'
-    send_message '{"receiver":"teller","message_id":"put-off","content":false}'
-    wait_until 10 figure_is /api/v1/messages/put-off '"\(.state) \(.attempts)"' 'queued 1'
-    keep_sending 1 sink 3>&- &
-    local sender=$!
-    wait_until 10 figure_is '/api/v1/messages?state=done' '.messages | length > 0' true
+    wait_until 10 is_migrated
 
     write_node 2
     with_gossip 2
     start_node 2
-    wait_until 10 schema_is 2
-    end_sending "$sender"
-    wait_until 10 figure_is /api/v1/messages/put-off '"\(.attempts) \(.due_at != null)"' '2 true'
     on 2 deploy counter
     wait_until 10 state_is waits 'done'
     figure_is /api/v1/messages/begun '"\(.state) \(.attempts)"' 'done 2'
@@ -132,46 +86,7 @@ postgres() {
     on 2 figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 0,1,1,0
 }
 
-@test "a released node is not locked out while it comes late, is off or is rolled back; its removal lets the store migrate" {
-    local number sender
-    need_release 0.2.0
-    for number in 1 2 3; do
-        write_node "$number"
-        sed -i 's/^bootstrap_expect: .*/bootstrap_expect: 3/' "$BATS_TEST_TMPDIR/node-$number/config.yaml"
-        with_gossip "$number"
-    done
-    build_release 0.2.0 build/cx-node
-    start_node 1
-    start_released 2
-    start_released 3
-    wait_until 10 schema_is '1 node-2 node-3'
-    deploy sink "$SINK"
-    is_done() { on 2 send_message '{"receiver":"counter"}' 10s | jq -e '.status == "done"'; }
-    deploy counter
-    wait_until 20 is_done
-
-    stop_daemon node-2
-    start_node 2
-    wait_until 10 schema_is '1 node-3'
-    stop_daemon node-2
-    rm "$BATS_TEST_TMPDIR"/node-2/data/queues.db* # the release can't open it now
-    start_released 2
-    stop_daemon node-2
-    gossip_status node-2 failed
-    keep_sending 1 sink 3>&- &
-    sender=$!
-    stop_daemon node-3
-    start_node 3
-    NODE=3 wait_until 10 schema_is '1 node-2'
-    wait_until 10 schema_is '1 node-2'
-
-    gossip_status node-2 left
-    farewell adam node-2
-    for number in 1 3; do NODE=$number wait_until 10 schema_is 2; done
-    end_sending "$sender"
-}
-
-@test "delayed and cancelled messages of a node's own queue wait there for schema 2, or until they are due" {
+@test "delayed and cancelled messages of a node's own queue move to the store" {
     CX_TEST_STORE='' write_node 1
     start_node 1
     deploy counter
@@ -180,7 +95,6 @@ postgres() {
     send_message '{"receiver":"counter","message_id":"never"}'
     api olga POST /api/v1/messages/never/cancel
     send_message '{"receiver":"counter","message_id":"now"}'
-    make_released_store
     send_message '{"receiver":"counter","message_id":"soon","delay":"5s"}'
     stop_daemon node-1
 
@@ -189,10 +103,7 @@ postgres() {
     wait_until 20 state_is soon 'done'
     figure_is /api/v1/messages/soon '[.started_at, .accepted_at | sub("\\.[0-9]+"; "") | fromdate] | first - last >= 5' true
     state_is now 'done'
-    figure_is /api/v1/node '.store | "\(.schema) \(.handing_over)"' '1 true'
-    write_node 2
-    start_node 2
-    wait_until 20 figure_is /api/v1/node '.store | "\(.schema) \(.handing_over)"' '2 false'
+    figure_is /api/v1/node .store.handing_over false
     state_is late delayed
     state_is never cancelled
     figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 1,1,2,0
@@ -200,23 +111,18 @@ postgres() {
 
 @test "a dump of schema 1 is restored over schema 2, and migrates again" {
     make_released_store
-    nodes_up 1
-    deploy counter
-    api adam POST /api/v1/agents/counter/suspend
-    send_message '{"receiver":"counter","message_id":"dumped"}'
     postgres pg_dump -Fc -f "$BATS_TEST_TMPDIR/dump"
-    write_node 2
-    start_node 2
-    wait_until 10 schema_is 2
+    nodes_up 2
+    export NODE=2
+    deploy counter
+    wait_until 10 state_is waits 'done'
     send_message '{"receiver":"counter","message_id":"late","delay":"1h"}'
 
     wait_until 30 postgres pg_restore --clean --if-exists --single-transaction "$BATS_TEST_TMPDIR/dump"
     wait_until 30 figure_is /api/v1/node .store.state away
-    cx-node store accept --config "$BATS_TEST_TMPDIR/node-1/config.yaml"
-    wait_until 20 figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts 2'
-    api adam POST /api/v1/agents/counter/resume
-    wait_until 10 state_is dumped 'done'
-    figure_is /api/v1/messages/stats '[.delayed, .done, .lost] | @csv' 0,1,0
+    cx-node store accept --config "$BATS_TEST_TMPDIR/node-2/config.yaml"
+    wait_until 20 is_migrated
+    wait_until 10 figure_is /api/v1/messages/stats '[.delayed, .done, .failed, .lost] | @csv' 0,2,1,0
 }
 
 @test "delayed messages follow a change of placement, go to a receiver that comes later, and fail with their agent" {

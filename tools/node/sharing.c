@@ -1,9 +1,5 @@
 #include "sharing.h"
 
-#include "base/time.h"
-
-enum { JOINING_MS = 10000 }; /* so long after its start a node expects to hear of more nodes */
-
 static void on_found(node_message *messages, size_t count, const cx_err *err, void *arg)
 {
     node_self *node = arg;
@@ -53,48 +49,6 @@ static void on_replaced(void *arg)
         node_sharing_claim(node, node_agent_spec(agent));
 }
 
-/* count: the nodes that it knows, itself included. */
-static bool knows_all_nodes(const node_self *node, size_t count)
-{
-    const node_recovery *recovery = node_leases_recovery(node->leases);
-    bool lacks_nodes = (int64_t)count < node->config->bootstrap_expect;
-
-    if (cx_now_ms() - node->started_ms < JOINING_MS && node_gossip_is_connected(node->gossip) &&
-        (lacks_nodes || !node->has_heard_members))
-        return false;
-    return !node_recovery_has_seeds(recovery) || (count > 1 && !lacks_nodes) ||
-           node_recovery_grants(recovery, &(cx_err){0});
-}
-
-/* A node that is off still counts (recovery.h). Its registry speaks only for a node that has never used the store,
- * because the copy here may be from before a downgrade. */
-static bool find_awaited(const cx_list *upgraded, const cx_list *old, cx_list *awaited, void *arg)
-{
-    const node_self *node = arg;
-    const node_recovery *recovery = node_leases_recovery(node->leases);
-    CX_AUTO(cx_list_free) cx_list named = {0};
-    CX_AUTO(cx_list_free) cx_list nodes = {0};
-
-    node_recovery_list(recovery, &named);
-    node_router_list_peers(node->router, &named);
-    for (size_t i = 0; i < upgraded->count; i++)
-        cx_list_add(&named, upgraded->items[i]);
-    for (size_t i = 0; i < old->count; i++)
-        if (node_router_reach(node->router, old->items[i]) != NODE_REACH_GONE)
-            cx_list_add(&named, old->items[i]);
-    for (size_t i = 0; i < named.count; i++) {
-        const char *id = named.items[i];
-
-        if (cx_list_has(&nodes, id) || node_recovery_is_removed(recovery, id))
-            continue;
-        cx_list_add(&nodes, id);
-        if (!cx_list_has(upgraded, id) && !cx_list_has(awaited, id) &&
-            (cx_list_has(old, id) || !node_router_has_due_times(node->router, id)))
-            cx_list_add(awaited, id);
-    }
-    return knows_all_nodes(node, nodes.count);
-}
-
 bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err *err)
 {
     CX_AUTO(cx_free) char *ca = cx_config_cert(node->config, "ca.crt");
@@ -112,7 +66,6 @@ bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err 
                                                  .finished = on_finished_elsewhere,
                                                  .changed = on_changed,
                                                  .replaced = on_replaced,
-                                                 .find_awaited = find_awaited,
                                                  .arg = node},
                           &node->shared, err))
         return false;
@@ -138,12 +91,6 @@ void node_sharing_admit(node_self *node)
                           node_mode_check(&node->mode, node->config->node_id, "send", &refusal)
                               ? NULL
                               : &refusal);
-}
-
-void node_sharing_survey(node_self *node)
-{
-    if (node->shared != NULL)
-        node_shared_survey(node->shared);
 }
 
 bool node_sharing_start(const node_message *messages, size_t count, node_agents_started *done,

@@ -99,7 +99,6 @@ static void on_members(const json_t *answer, void *arg)
         node_runs_members(node->runs, json_object_get(answer, "members"));
         node_settings_members(node->settings, json_object_get(answer, "members"));
         node->has_heard_members = true;
-        node_sharing_survey(node);
     }
     node_outbox_wake(node->outbox);
 }
@@ -121,7 +120,6 @@ static void on_learned(const char *node_id, const json_t *registry, void *arg)
     node_self *node = arg;
 
     node_hosting_learn(node->hosting, node_id, registry);
-    node_sharing_survey(node);
     node_outbox_wake(node->outbox);
 }
 

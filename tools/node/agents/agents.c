@@ -179,7 +179,6 @@ static node_agent *change_spec(node_agent *agent, node_spec *spec)
     agent->unstartable = agent->lacks_access = false;
     agent->last_error[0] = agent->last_exit[0] = '\0';
     agent->full[0] = '\0'; /* it may have another limit now */
-    agent->paused_until_ms = 0;
     agent_add_workers(agent);
     for (size_t i = 0; i < agent->worker_count; i++) {
         cx_backoff_reset(&agent->workers[i]->backoff);
@@ -282,7 +281,6 @@ void node_agents_queued(node_agents *agents, const char *lane)
 void node_agent_restart(node_agent *agent, bool at_once, int64_t timeout_ms,
                         node_agent_reached *reached, void *arg)
 {
-    agent->paused_until_ms = 0;
     for (size_t i = 0; i < agent->worker_count; i++) {
         agent_worker *worker = agent->workers[i];
 

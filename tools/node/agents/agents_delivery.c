@@ -113,10 +113,7 @@ static void requeue_flight(node_agent *agent, flight *ended, const char *why, bo
     cx_random(&random, sizeof random);
     pause_ms = node_spread_pause_ms(pause_ms, random);
     ended->is_free |= is_stop;
-    if (pause_ms > 0 && !node_queue_has_due_times(agent->agents->options.queue, NULL)) {
-        if (agent->paused_until_ms < cx_now_ms() + pause_ms)
-            agent->paused_until_ms = cx_now_ms() + pause_ms;
-    } else if (pause_ms > 0) {
+    if (pause_ms > 0) {
         outcome.due_at_ms = cx_wall_ms() + pause_ms;
         if (agent->spec->in_order)
             agent->held_until_ms = outcome.due_at_ms;
@@ -441,19 +438,6 @@ void agent_suspend_if_idle(node_agent *agent)
     agent_tell_watchers(agent, false);
 }
 
-/* The store may learn due times meanwhile, and that ends the pause. */
-static bool waits_for_pause(node_agent *agent)
-{
-    int64_t wait_ms;
-
-    if (node_queue_has_due_times(agent->agents->options.queue, NULL))
-        return false;
-    wait_ms = agent->paused_until_ms - cx_now_ms();
-    if (wait_ms > 0)
-        cx_timer_set(agent->take_timer, wait_ms < TAKE_AGAIN_MS ? wait_ms : TAKE_AGAIN_MS);
-    return wait_ms > 0;
-}
-
 static bool can_take(const node_agent *agent)
 {
     const node_agents_options *options = &agent->agents->options;
@@ -486,7 +470,7 @@ void agent_pump(node_agent *agent)
     agent_suspend_if_idle(agent);
     if (agent->timeouts > 0 && !agent_is_late(agent))
         agent->timeouts = 0;
-    if (room == 0 || !can_take(agent) || waits_for_pause(agent))
+    if (room == 0 || !can_take(agent))
         return;
     if (node_queue_counts(options->queue, agent->spec->id).queued <= 0) {
         agent->waited_ms = 0;

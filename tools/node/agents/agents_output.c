@@ -156,9 +156,6 @@ void worker_on_line(cx_bytes line, bool is_cut, void *arg)
     agent->active_wall_ms = cx_wall_ms();
     if (output.kind == NODE_OUTPUT_REPLY) {
         take_reply(worker, &output);
-    } else if ((output.message.delay_ms > 0 || output.message.due_at_ms > cx_wall_ms()) &&
-               !node_queue_has_due_times(agent->agents->options.queue, &err)) {
-        refuse_send(worker, &err);
     } else {
         agent->pending++;
         if (++agent->sending >= SENDING_MAX)

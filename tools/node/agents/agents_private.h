@@ -92,8 +92,6 @@ struct node_agent {
         returning; /* of these: to their places. Until they are back, what came after them waits */
     int64_t
         held_until_ms; /* wall: when the message is due that holds up the lane, if that is known */
-    int64_t
-        paused_until_ms; /* a store without due times can't keep a pause, so the whole lane waits */
     size_t sending;
     int64_t error_second, error_lines;
     agent_watcher *watchers;

@@ -90,9 +90,6 @@ const char *node_router_next_active(const node_router *router, const char *after
 /* Whether the name means one agent. Pinned agents on several nodes may share an id. */
 bool node_router_has_one_host(const node_router *router, const char *agent);
 
-/* Adds the other members that run a node, and have not left. */
-void node_router_list_peers(const node_router *router, cx_list *nodes);
-
 /* Whether the node's registry was read since this node started. */
 bool node_router_is_informed(const node_router *router, const char *node_id);
 /* What the node that hosts the agent tells of it in its registry, and which one it is; NULL: none. */

@@ -459,16 +459,6 @@ const char *node_router_next_active(const node_router *router, const char *after
     return next;
 }
 
-void node_router_list_peers(const node_router *router, cx_list *nodes)
-{
-    size_t cursor = 0;
-    void *value = NULL;
-
-    while (cx_map_next(router->peers, &cursor, NULL, &value))
-        if (!((const peer *)value)->left)
-            cx_list_add(nodes, ((const peer *)value)->node_id);
-}
-
 void node_router_refresh(node_router *router, void (*done)(void *arg), void *arg)
 {
     int64_t wait_ms = router->refreshed_ms + ROUTER_REFRESH_PAUSE_MS - cx_now_ms();

@@ -298,11 +298,6 @@ bool node_recovery_counts(const node_recovery *recovery, const char *node_id)
     return cx_recovery_has(recovery->core, node_id);
 }
 
-bool node_recovery_has_seeds(const node_recovery *recovery)
-{
-    return recovery->options.has_seeds;
-}
-
 const char *node_recovery_next(const node_recovery *recovery, size_t *cursor)
 {
     return cx_recovery_next(recovery->core, cursor);
@@ -315,12 +310,6 @@ void node_recovery_list(const node_recovery *recovery, cx_list *nodes)
 
     while ((node_id = cx_recovery_next(recovery->core, &cursor)) != NULL)
         cx_list_add(nodes, node_id);
-}
-
-bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id)
-{
-    return !node_recovery_counts(recovery, node_id) &&
-           cx_recovery_birth(recovery->core, node_id) == CX_RECOVERY_REMOVED;
 }
 
 json_t *node_recovery_lost(const node_recovery *recovery)

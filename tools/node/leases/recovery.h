@@ -54,7 +54,6 @@ void node_recovery_close(node_recovery **owner);
 void node_recovery_stop(node_recovery *recovery);
 /* The members (members.h). */
 void node_recovery_members(node_recovery *recovery, const json_t *members);
-bool node_recovery_has_seeds(const node_recovery *recovery); /* as in the options */
 int64_t node_recovery_expected(const node_recovery *recovery);
 /* Each new holder of a lease gets a fence above this one; 0 unless the cluster was recovered. Reads the file anew. */
 CX_MUST_CHECK bool node_recovery_least_fence(node_recovery *recovery, int64_t *least_fence,
@@ -68,8 +67,6 @@ bool node_recovery_counts(const node_recovery *recovery, const char *node_id);
 /* The other nodes that count, as far as this node knows them yet: one by one from cursor 0 until NULL, or added to a list. */
 const char *node_recovery_next(const node_recovery *recovery, size_t *cursor);
 void node_recovery_list(const node_recovery *recovery, cx_list *nodes);
-/* Whether this node has proof that the other one left, or was removed. */
-bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id);
 json_t *node_recovery_lost(const node_recovery *recovery);      /* node_farewells_lost */
 int64_t node_recovery_joined_ms(const node_recovery *recovery); /* for node_witnesses_mark */
 /* node_witnesses_judge, with the nodes that count. */

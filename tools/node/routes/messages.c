@@ -255,8 +255,7 @@ void node_cancel_message(node_call *call)
 
     if (call->who.is_sender)
         node_cancel_own_message(call);
-    else if (!node_check_message_id(call->id, &err) ||
-             !node_queue_has_due_times(call->node->queue, &err))
+    else if (!node_check_message_id(call->id, &err))
         node_answer_error(call, &err);
     else if (call->dry_run)
         node_queue_find(call->node->queue, call->id, on_uncancelled, call);

@@ -111,8 +111,7 @@ static json_t *messages_figures(const node_self *node)
                                            (json_int_t)totals.processed, "failed_total",
                                            (json_int_t)totals.failed));
     json_object_set_new(json, "failed_for", list_failed_receivers(node));
-    json_object_set_new(json, "can_cancel",
-                        json_boolean(node_queue_has_due_times(node->queue, NULL)));
+    json_object_set_new(json, "can_cancel", json_true()); /* a watcher of 0.7.0 asks for it */
     return json;
 }
 

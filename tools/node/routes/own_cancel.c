@@ -141,8 +141,7 @@ void node_cancel_own_message(node_call *call)
         node_answer_error(call, &err);
         return;
     }
-    if (!node_check_message_id(call->id, &err) ||
-        !node_queue_has_due_times(call->node->queue, &err)) {
+    if (!node_check_message_id(call->id, &err)) {
         node_answer_error(call, &err);
         return;
     }

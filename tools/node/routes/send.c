@@ -252,9 +252,8 @@ static void aim_at_lane(const sending *batch, send_item *item, node_target *targ
 /* Whether the store that is to keep the message can keep its due time. */
 static bool keeps_due_time(const node_self *node, const node_target *target, cx_err *err)
 {
-    if (target->kind == NODE_TARGET_LOCAL)
-        return node_queue_has_due_times(node->queue, err);
-    return node_router_has_due_times(node->router, target->node) ||
+    return target->kind == NODE_TARGET_LOCAL ||
+           node_router_has_due_times(node->router, target->node) ||
            cx_fail(err, CX_INVALID,
                    "%s is on %s, which runs an earlier release: it can't delay a message",
                    target->agent, target->node) ||

@@ -7,7 +7,7 @@
 #include "libpq.h"
 #include "pki/trust.h"
 
-enum { SHARED_SCHEMA = 2 }; /* the newest one; this program also works with schema 1 */
+enum { SHARED_SCHEMA = 2 }; /* a connection that writes first migrates an older one */
 
 /* Where the store is. It never changes, so threads may share it. */
 typedef struct shared_address shared_address;
@@ -25,7 +25,6 @@ typedef struct shared_connection {
     PGconn *pg;      /* does not block */
     size_t host;     /* which of the address's hosts */
     int64_t session; /* the number for its greeting: see cx.work() */
-    int64_t schema;
     shared_mark found;
     int64_t waiting; /* messages that were delayed, queued or in flight */
 } shared_connection;

@@ -14,12 +14,12 @@ __asm__(".pushsection .rodata\n"
         ".hidden shared_schema_1\n"
         "shared_schema_1: .incbin \"tools/node/shared/schema_1.sql\"\n"
         ".byte 0\n"
-        ".globl shared_schema_2\n"
         ".hidden shared_schema_2\n"
         "shared_schema_2: .incbin \"tools/node/shared/schema_2.sql\"\n"
         ".byte 0\n"
         ".popsection");
 extern const char shared_schema_1[] __attribute__((visibility("hidden")));
+extern const char shared_schema_2[] __attribute__((visibility("hidden")));
 
 /* Query plans are cached, and a table may be empty now and large later. So no plan may read a whole table.
  * synchronous_commit is set here, so that the server's own setting can't weaken what "accepted" promises. */
@@ -38,9 +38,17 @@ static const char unblock_sql[] =
     " AND application_name LIKE 'cx-node %' AND wait_event_type = 'Client'"
     " AND backend_xid IS NOT NULL AND xact_start < now() - interval '2s'";
 
-/* The label is a column that schema 1 may lack: nodes of 0.2.0 go on with a store that has it. */
+/* A store that 0.2.0 has made lacks the column `label`, and so does a new one. */
 static const char store_sql[] = "SELECT schema, cluster, to_json(s) ->> 'label' FROM cx.store s";
 static const char add_label_sql[] = "ALTER TABLE cx.store ADD COLUMN IF NOT EXISTS label text";
+
+/* The first lock stops nobody, and makes an autovacuum give way. Each request begins with cx.store, so the second lock
+ * lets those under way end, and makes later ones wait. */
+static const char migration_begin_sql[] =
+    "LOCK cx.lane, cx.waiting, cx.outcome IN SHARE UPDATE EXCLUSIVE MODE; LOCK cx.store";
+/* In a store of schema 1, the rows "upgraded:NODE" say which nodes were ready for schema 2. */
+static const char migration_end_sql[] =
+    "UPDATE cx.store SET schema = 2; DELETE FROM cx.node WHERE id LIKE 'upgraded:%'";
 
 static const char progress_sql[] =
     "SELECT session, " SHARED_CHANGES_SQL ","
@@ -56,11 +64,9 @@ static const char namesake_sql[] =
     " AND query LIKE '%cx.work(%' AND query_start > now() - interval '3s'";
 
 /* A restore may replace the tables under a connection. If the store is behind what this node has seen ($5, $6), the
- * session is not valid, and the checks of the next connection say why. The schema may have grown since this
- * node last heard of it ($3): steps for schema 1 mean the same in schema 2. Each statement locks cx.store first, so it
- * runs before or after a migration (shared_upgrade.c). */
+ * session is not valid, and the checks of the next connection say why. */
 static const char write_sql[] =
-    "SELECT * FROM cx.work($1, (SELECT greatest($3::integer, least(schema, 2)) FROM cx.store),"
+    "SELECT * FROM cx.work($1, $3::integer,"
     " CASE WHEN"
     " coalesce((SELECT " SHARED_CHANGES_SQL " FROM cx.node WHERE id = $1), 0) >= $5 AND"
     " (SELECT last_value FROM cx.lane_version) >= $6 THEN $4::bigint ELSE -1 END, $2)";
@@ -231,7 +237,7 @@ static bool read_and_check(opening *store, cx_err *err)
 
 /* ---- changes */
 
-/* Schema 1, because other nodes may run an earlier release. shared_upgrade.c goes on from there. */
+/* Makes schema 1 in an empty database, which is then migrated like any other. */
 static bool make_tables(opening *store, cx_err *err)
 {
     if (store->schema > 0)
@@ -239,6 +245,13 @@ static bool make_tables(opening *store, cx_err *err)
     store->schema = 1;
     return run_sql(store->pg, shared_schema_1, NULL, err) &&
            run_with(store->pg, "INSERT INTO cx.store VALUES (1, $1)", store->cluster, NULL, err);
+}
+
+static bool migrate_tables(const opening *store, cx_err *err)
+{
+    return store->schema == SHARED_SCHEMA || (run_sql(store->pg, migration_begin_sql, NULL, err) &&
+                                              run_sql(store->pg, shared_schema_2, NULL, err) &&
+                                              run_sql(store->pg, migration_end_sql, NULL, err));
 }
 
 static void note_acceptance(opening *store)
@@ -276,12 +289,13 @@ static bool bring_up_to_date(opening *store, cx_err *err)
 {
     if (!read_and_check(store, err))
         return false;
-    if (store->checks->dry_run || (store->checks->purpose == SHARED_TO_WRITE && store->schema > 0 &&
-                                   !shared_label_add(&store->label, &store->authorities)))
+    if (store->checks->dry_run ||
+        (store->checks->purpose == SHARED_TO_WRITE && store->schema == SHARED_SCHEMA &&
+         !shared_label_add(&store->label, &store->authorities)))
         return true;
     return run_sql(store->pg, "BEGIN; SELECT pg_advisory_xact_lock(25464, -1)", NULL, err) &&
-           read_and_check(store, err) && make_tables(store, err) && write_label(store, err) &&
-           run_sql(store->pg, "COMMIT", NULL, err);
+           read_and_check(store, err) && make_tables(store, err) && migrate_tables(store, err) &&
+           write_label(store, err) && run_sql(store->pg, "COMMIT", NULL, err);
 }
 
 static void ignore_notice(void *arg, const PGresult *notice)
@@ -318,7 +332,6 @@ bool shared_database_prepare(const char *cluster, const char *node_id, const sha
          !take_results(pg, libpq->sendPrepare(pg, SHARED_WRITE, write_sql, 0, NULL), NULL, err)))
         return false;
     connection->session = store.session + 1;
-    connection->schema = store.schema;
     connection->found = store.label.mark;
     connection->waiting = store.waiting;
     return true;

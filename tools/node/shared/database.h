@@ -6,8 +6,6 @@
 
 #include "connection.h"
 
-extern const char shared_schema_2[] __attribute__((visibility("hidden"))); /* schema_2.sql */
-
 /* Sets all of *connection but its host. The errors are those of shared_connect. */
 CX_MUST_CHECK bool shared_database_prepare(const char *cluster, const char *node_id,
                                            const shared_checks *checks,

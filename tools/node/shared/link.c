@@ -74,28 +74,6 @@ static void refuse_jobs(shared_link *link)
     why = *problem;
     sort_out(&link->sent, SHARED_EXACT, &refused);
     sort_out(&link->waiting, SHARED_LASTING, &refused);
-    sort_out(&link->parked, SHARED_LASTING, &refused);
-    link_end_jobs(&refused, &why);
-}
-
-static void park_jobs(shared_link *link)
-{
-    job_list all = link->parked, refused = {0};
-    shared_job *job;
-    cx_err why;
-
-    if (!link->is_greeted || (link->connection.schema > 1 && link->parked.first == NULL))
-        return;
-    while ((job = link_take_job(&link->waiting)) != NULL)
-        link_append_job(&all, job);
-    link->parked = (job_list){0};
-    while ((job = link_take_job(&all)) != NULL)
-        link_append_job(job->has_due_times && link->connection.schema < 2 ? &link->parked
-                                                                          : &link->waiting,
-                        job);
-    if (!link->expects_migration)
-        sort_out(&link->parked, SHARED_LASTING, &refused);
-    cx_fail(&why, CX_UNAVAILABLE, "the shared store can't delay or cancel messages yet");
     link_end_jobs(&refused, &why);
 }
 
@@ -229,7 +207,6 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     refuse_jobs(link);
-    park_jobs(link);
     if (link->is_outdated && link->connection.pg != NULL && !link->is_asking) {
         disconnect(link);
         cx_timer_set(link->connect_timer, 0);
@@ -406,13 +383,6 @@ void shared_link_check(shared_link *link)
     event_active(link->turn, 0, 0);
 }
 
-void shared_link_expect_migration(shared_link *link, bool is_expected)
-{
-    link->expects_migration = is_expected;
-    if (!link->is_stopped)
-        event_active(link->turn, 0, 0);
-}
-
 void shared_link_stop(shared_link *link)
 {
     link->is_stopped = true;
@@ -421,7 +391,6 @@ void shared_link_stop(shared_link *link)
     evtimer_del(link->late_timer);
     evtimer_del(link->connect_timer);
     cx_fail(&link->problem, CX_UNAVAILABLE, "the node is stopping");
-    link_end_jobs(&link->parked, &link->problem);
     link_end_jobs(&link->waiting, &link->problem);
 }
 
@@ -488,16 +457,6 @@ json_t *shared_link_server(const shared_link *link)
     char *text = pg == NULL ? NULL : cx_format("%s:%s", libpq->host(pg), libpq->port(pg));
 
     return cx_json_text(text);
-}
-
-int64_t shared_link_schema(const shared_link *link)
-{
-    return link->connection.schema;
-}
-
-int64_t shared_link_session(const shared_link *link)
-{
-    return link->is_greeted ? link->connection.session : 0;
 }
 
 const shared_mark *shared_link_found(const shared_link *link)

@@ -32,8 +32,6 @@ typedef struct shared_job {
     /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0, and each
      * body as JSON text; NULL: err says why. */
     void (*done)(struct shared_job *job, const json_t *answers, const cx_err *err);
-    /* Schema 1 would misread its steps. Meanwhile the job waits if it is lasting, else it fails. */
-    bool has_due_times;
     int sent; /* how often the job was sent */
     /* Private to the link. */
     cx_buffer steps;
@@ -69,8 +67,6 @@ void shared_link_follow(shared_link *link);
 /* After a change of checks->trust. A revoked server is left at once. If the authorities have changed, the link connects
  * again between two requests: that adds a new one to the store's label, and ends what a retired one has vouched for. */
 void shared_link_check(shared_link *link);
-/* While a migration is expected at once, no job fails for want of due times. */
-void shared_link_expect_migration(shared_link *link, bool is_expected);
 /* Ends the connection for good. All jobs fail, also later ones. */
 void shared_link_stop(shared_link *link);
 void shared_link_close(shared_link **owner);
@@ -88,6 +84,3 @@ const cx_err *shared_link_problem(
     const shared_link *link);                        /* why the store is away; NULL: it is not */
 json_t *shared_link_server(const shared_link *link); /* "HOST:PORT" or null; new reference */
 const shared_mark *shared_link_found(const shared_link *link); /* by its last connection */
-/* Of a link that writes. The schema as it last heard of it; 0: never. Its session; 0: it has none now. */
-int64_t shared_link_schema(const shared_link *link);
-int64_t shared_link_session(const shared_link *link);

@@ -15,8 +15,6 @@ struct shared_link {
     struct event *readable, *writable;
     struct event *turn, *late_timer, *silent_timer, *connect_timer;
     job_list waiting, sent;
-    job_list parked; /* until the store has due times */
-    bool expects_migration;
     int64_t last_number; /* of a step */
     bool is_connecting, is_greeted, is_stopped;
     cx_list authorities; /* that the node had when it connected */

@@ -37,7 +37,7 @@ void link_flush_request(shared_link *link)
 /* steps: each with a comma before it. sql: what a link that reads gives them to. */
 static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
 {
-    CX_AUTO(cx_free) char *schema = cx_format("%lld", (long long)link->connection.schema);
+    CX_AUTO(cx_free) char *schema = cx_format("%d", SHARED_SCHEMA);
     CX_AUTO(cx_free) char *session = cx_format("%lld", (long long)link->connection.session);
     /* A greeting follows the checks at once, which may have let an accepted store pass. */
     const shared_mark *seen = link->is_greeted ? &link->options.checks->seen : &(shared_mark){0};
@@ -155,19 +155,6 @@ static bool read_answers(shared_link *link, json_t *news, cx_err *err)
     return true;
 }
 
-static void tell_news(shared_link *link, const json_t *news, bool is_complete)
-{
-    const json_t *each;
-    size_t i;
-
-    json_array_foreach (news, i, each)
-        if (cx_json_int_or_zero(each, "schema") == SHARED_SCHEMA)
-            link->connection.schema = SHARED_SCHEMA;
-    link->options.news(news, is_complete, link->options.arg);
-    if (link->parked.first != NULL)
-        event_active(link->turn, 0, 0);
-}
-
 static void end_request(shared_link *link)
 {
     CX_AUTO(cx_json_free) json_t *news = json_array();
@@ -185,7 +172,7 @@ static void end_request(shared_link *link)
     link->is_asking = false;
     link->is_greeted = true;
     link_set_back(link);
-    tell_news(link, news, was_greeting);
+    link->options.news(news, was_greeting, link->options.arg);
     link_end_jobs(&answered, NULL);
     event_active(link->turn, 0, 0);
 }
@@ -200,7 +187,7 @@ static void read_notifications(shared_link *link)
         libpq->freemem(notification);
     }
     if (json_array_size(news) > 0)
-        tell_news(link, news, false);
+        link->options.news(news, false, link->options.arg);
 }
 
 void link_read_input(shared_link *link)

@@ -1,5 +1,5 @@
 -- The shared store, schema 2: messages have due times, and can be cancelled. What this file does not change is as
--- schema_1.sql has it. shared_upgrade.c says when it is run.
+-- schema_1.sql has it. database.c runs it when a node connects to a store of schema 1.
 --
 -- It runs while nodes work, so nothing here reads or rewrites a table.
 --

@@ -115,13 +115,11 @@ static void on_news(const json_t *list, bool is_complete, void *arg)
     const json_t *news;
     size_t i;
 
-    shared_upgrade_learn(shared);
     if (is_complete) {
         forget_views(shared);
         shared->views = cx_map_open();
         shared_link_follow(shared->reader);
         shared_watch_greeted(shared);
-        node_shared_survey(shared);
     }
     shared_watch_news(shared, list);
     json_array_foreach (list, i, news)
@@ -235,14 +233,11 @@ static void on_purged(bool has_more, const cx_err *err, void *arg)
         cx_timer_set(shared->tick, PURGE_AGAIN_MS);
 }
 
-/* Schema 1 has one retention for all messages. */
 static json_t *make_purge(node_shared *shared)
 {
     int64_t done_ms = shared->queue.options.retention_ms;
     int64_t failed_ms = shared->queue.options.failed_retention_ms;
 
-    if (shared_link_schema(shared->writer) < 2 && !shared->has_no_failed && failed_ms > done_ms)
-        done_ms = failed_ms;
     return json_pack("[{s:s, s:I, s:I, s:s*}]", "verb", "purge", "amount", (json_int_t)done_ms,
                      "failed_amount", (json_int_t)failed_ms, "total",
                      ++shared->ticks % LANES_TICKS == 0 ? "lanes" : NULL);
@@ -258,7 +253,6 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     check_usable(shared);
     shared_watch_tick(shared);
     vacuum_if_due(shared);
-    shared_upgrade_tick(shared);
     if (shared->is_purging)
         return;
     shared->is_purging = true;
@@ -293,7 +287,6 @@ static void close_shared(node_queue *queue)
     shared_watch_close(shared);
     event_free(shared->tick);
     event_free(shared->due_timer);
-    cx_list_free(&shared->awaited);
     cx_json_free(&shared->homes);
     forget_views(shared);
     while (cx_map_next(shared->held, &cursor, NULL, &value))
@@ -358,7 +351,6 @@ bool node_shared_open(const node_shared_options *options, node_shared **result, 
         !shared_watch_open(shared, err) || !open_links(shared, err) ||
         !shared_import_open(shared, err))
         return false;
-    shared_upgrade_open(shared);
     cx_timer_set(shared->tick, TICK_MS);
     *result = (node_shared *)CX_TAKE(queue);
     return true;
@@ -390,7 +382,7 @@ void node_shared_admit(node_shared *shared, const cx_err *refusal)
 
 bool node_shared_is_loaded(const node_shared *shared)
 {
-    return shared->is_greeted && !shared->is_importing && !shared->expects_migration;
+    return shared->is_greeted && !shared->is_importing;
 }
 
 bool node_shared_is_settled(const node_shared *shared)
@@ -409,7 +401,6 @@ json_t *node_shared_to_json(const node_shared *shared)
     const char *state = problem != NULL || !shared->is_greeted ? "away"
                         : shared->is_synchronous               ? "on two hosts"
                                                                : "on one disk";
-    int64_t schema = shared_link_schema(shared->writer);
     int64_t away_ms = shared->away_ms == 0 ? 0 : cx_now_ms() - shared->away_ms;
 
     return json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:s?}", "state", state,
@@ -417,8 +408,7 @@ json_t *node_shared_to_json(const node_shared *shared)
                      cx_json_text_or_null(problem != NULL ? problem->hint : NULL), "server",
                      shared_link_server(shared->writer), "problem",
                      cx_json_text(problem != NULL ? problem->message : NULL), "away_seconds",
-                     cx_json_figure((double)away_ms / 1000), "handing_over",
-                     shared->is_importing || shared->has_kept_back, "schema",
-                     schema == 0 ? json_null() : json_integer(schema), "waits_for",
-                     cx_json_texts(&shared->awaited), "cause", shared_cause_of(problem));
+                     cx_json_figure((double)away_ms / 1000), "handing_over", shared->is_importing,
+                     "schema", shared->is_greeted ? json_integer(SHARED_SCHEMA) : json_null(),
+                     "waits_for", json_array(), "cause", shared_cause_of(problem));
 }

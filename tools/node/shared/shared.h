@@ -31,9 +31,6 @@ typedef struct node_shared_options {
     void (*changed)(void *arg); /* node_shared_is_usable has changed */
     void (*replaced)(
         void *arg); /* somebody has accepted another database: all claims must be made again */
-    /* While the schema is 1: adds to `awaited` the nodes that a migration could lock out. upgraded and old: the nodes that
-     * have used the store, by the release with which they last did. False: there may be nodes that this one does not know yet. */
-    bool (*find_awaited)(const cx_list *upgraded, const cx_list *old, cx_list *awaited, void *arg);
     void *arg;
 } node_shared_options;
 
@@ -49,9 +46,6 @@ void node_shared_claim(node_shared *shared, const char *agent, int64_t fence);
 /* Publishes this node's queue_max, and whether other nodes may accept messages for its pinned agents.
  * refusal: the error that they answer with; NULL: they accept the messages. */
 void node_shared_admit(node_shared *shared, const cx_err *refusal);
-
-/* The answer of find_awaited may have changed. It is also asked every second. */
-void node_shared_survey(node_shared *shared);
 
 /* In these three calls `host` is the node of a pinned agent, and NULL for placement any. */
 /* A message in flight in the lane `to:RECEIVER` goes to this agent. If the agent's lane refuses it, it is

@@ -8,30 +8,23 @@
 
 /* This statement reads only as much content as fits: the size of a text is known without reading it. `place` gives the
  * columns of cx2.place() for its_seq. */
-#define LIST_SQL(place)                                                                           \
-    "SELECT number, row_to_json(entry) FROM cx.store, ("                                          \
-    " SELECT step.number, its_seq, size <= ($2::json -> 0 ->> 'small_bytes')::bigint OR"          \
-    "  sum(size) OVER (ORDER BY its_seq DESC) <= ($2::json -> 0 ->> 'bytes_max')::bigint AS fits" \
-    " FROM json_populate_recordset(NULL::cx.step, $2::json) step, cx.list($1, step) its_seq,"     \
-    "  LATERAL (SELECT (SELECT octet_length(content) FROM cx.message WHERE seq = its_seq) +"      \
-    "   coalesce((SELECT octet_length(reply) FROM cx.outcome WHERE seq = its_seq), 0) AS size) s" \
-    ") listed, LATERAL ("                                                                         \
-    " SELECT m.id, m.receiver, m.sender, m.conversation_id, m.performative, m.hops, "             \
-    "m.accepted_at,"                                                                              \
-    "  CASE WHEN fits THEN m.content END AS content, CASE WHEN fits THEN p.reply END AS reply,"   \
-    "  l.agent, coalesce(p.node, l.holder) AS host, p.done_at, p.error, p.state, p.attempts,"     \
-    "  p.started_at, p.due_at"                                                                    \
-    " FROM cx.message m, LATERAL " place " p,"                                                    \
-    "  LATERAL (SELECT agent, holder FROM cx.lane WHERE id = p.lane OFFSET 0) l"                  \
-    " WHERE m.seq = its_seq OFFSET 0"                                                             \
-    ") entry ORDER BY its_seq DESC"
-
-static const char list_sql[] = LIST_SQL("cx2.place(its_seq)");
-static const char list_schema_1_sql[] = LIST_SQL(
-    "(SELECT lane, state, node, attempts, started_at, abs(done_at) AS done_at, NULL AS due_at,"
-    " reply, error FROM cx.outcome WHERE seq = its_seq UNION ALL"
-    " SELECT lane, CASE WHEN taken_by IS NULL THEN 'queued' ELSE 'in_flight' END, NULL, attempts,"
-    " started_at, NULL, NULL, NULL, error FROM cx.waiting WHERE seq = its_seq)");
+static const char list_sql[] =
+    "SELECT number, row_to_json(entry) FROM cx.store, ("
+    " SELECT step.number, its_seq, size <= ($2::json -> 0 ->> 'small_bytes')::bigint OR"
+    "  sum(size) OVER (ORDER BY its_seq DESC) <= ($2::json -> 0 ->> 'bytes_max')::bigint AS fits"
+    " FROM json_populate_recordset(NULL::cx.step, $2::json) step, cx.list($1, step) its_seq,"
+    "  LATERAL (SELECT (SELECT octet_length(content) FROM cx.message WHERE seq = its_seq) +"
+    "   coalesce((SELECT octet_length(reply) FROM cx.outcome WHERE seq = its_seq), 0) AS size) s"
+    ") listed, LATERAL ("
+    " SELECT m.id, m.receiver, m.sender, m.conversation_id, m.performative, m.hops, "
+    "m.accepted_at,"
+    "  CASE WHEN fits THEN m.content END AS content, CASE WHEN fits THEN p.reply END AS reply,"
+    "  l.agent, coalesce(p.node, l.holder) AS host, p.done_at, p.error, p.state, p.attempts,"
+    "  p.started_at, p.due_at"
+    " FROM cx.message m, LATERAL cx2.place(its_seq) p,"
+    "  LATERAL (SELECT agent, holder FROM cx.lane WHERE id = p.lane OFFSET 0) l"
+    " WHERE m.seq = its_seq OFFSET 0"
+    ") entry ORDER BY its_seq DESC";
 
 /* One call. Which callback it has follows from job.done. */
 typedef struct call {
@@ -218,7 +211,6 @@ void shared_accept(node_queue *queue, node_message *messages, size_t count,
         if (message->from_agent)
             step_add_flag(step, "from_agent", true);
         cx_buffer_add_text(step, "}");
-        started->job.has_due_times |= message->due_at_ms != 0;
         queue_lane(queue, message->lane)->accepting++;
     }
     shared_link_add(started->shared->writer, &started->job, NULL);
@@ -286,23 +278,12 @@ void shared_change(node_shared *shared, json_t *steps, shared_outage_rule outage
     shared_link_add(shared->writer, &started->job, steps);
 }
 
-void shared_change_due(node_shared *shared, json_t *steps, shared_outage_rule outage_rule,
-                       node_queue_changed *done, void *arg)
-{
-    call *started = new_call(&shared->queue, outage_rule, change_done, arg);
-
-    started->changed = done;
-    started->job.has_due_times = true;
-    shared_link_add(shared->writer, &started->job, steps);
-}
-
 void shared_import(node_shared *shared, const node_message *messages, size_t count,
-                   bool has_due_times, node_queue_changed *done, void *arg)
+                   node_queue_changed *done, void *arg)
 {
     call *started = new_call(&shared->queue, SHARED_LASTING, change_done, arg);
 
     started->changed = done;
-    started->job.has_due_times = has_due_times;
     for (const node_message *message = messages; message < messages + count; message++) {
         cx_buffer *step = begin_step(started);
 
@@ -364,7 +345,6 @@ void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_ch
     if (outcome->due_at_ms != 0)
         step_add_number(step, "due_at", outcome->due_at_ms);
     cx_buffer_add_text(step, "}");
-    started->job.has_due_times = outcome->due_at_ms != 0;
     shared_link_add(started->shared->writer, &started->job, NULL);
 }
 
@@ -380,11 +360,11 @@ void node_shared_pass(node_shared *shared, const node_message *message, const ch
 void node_shared_pass_delayed(node_shared *shared, const char *receiver, const char *agent,
                               const char *host, node_queue_changed *done, void *arg)
 {
-    shared_change_due(shared,
-                      json_pack("[{s:s, s:s, s:s, s:s, s:b}]", "verb", "pass_delayed", "agent",
-                                agent, "home", host != NULL ? host : "", "receiver", receiver,
-                                "from_agent", true),
-                      SHARED_HURRIED, done, arg);
+    shared_change(shared,
+                  json_pack("[{s:s, s:s, s:s, s:s, s:b}]", "verb", "pass_delayed", "agent", agent,
+                            "home", host != NULL ? host : "", "receiver", receiver, "from_agent",
+                            true),
+                  SHARED_HURRIED, done, arg);
 }
 
 void node_shared_follow(node_shared *shared, const char *agent, const char *host,
@@ -420,7 +400,7 @@ void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, v
 
 void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
-    shared_change_due(
+    shared_change(
         (node_shared *)queue,
         json_pack("[{s:s, s:s, s:I}]", "verb", "cancel", "id", id, "at", (json_int_t)cx_wall_ms()),
         SHARED_HURRIED, done, arg);
@@ -511,8 +491,7 @@ void shared_list(node_queue *queue, const node_query *query, node_queue_found *d
     call *started = new_call(queue, SHARED_HURRIED, find_done, arg);
 
     started->found = done;
-    started->job.command =
-        shared_link_schema(started->shared->writer) > 1 ? list_sql : list_schema_1_sql;
+    started->job.command = list_sql;
     start_read(started,
                json_pack("[{s:i, s:i, s:s*, s:o, s:o, s:I}]", "small_bytes", NODE_LIST_SMALL_BYTES,
                          "bytes_max", NODE_LIST_BYTES_MAX, "state", query->state, "conversation_id",

@@ -87,7 +87,7 @@ void shared_due_on_timer(evutil_socket_t fd, short what, void *arg)
         due_count > shared->due_served + AGENTS_MAX ? shared->due_served + AGENTS_MAX : 0;
     shared->is_promoting = json_array_size(steps) > 0;
     if (shared->is_promoting)
-        shared_change_due(shared, CX_TAKE(steps), SHARED_HURRIED, on_promoted, shared);
+        shared_change(shared, CX_TAKE(steps), SHARED_HURRIED, on_promoted, shared);
     else
         set_timer(shared, 0);
 }

@@ -1,18 +1,11 @@
 /* Moves the messages of the embedded store to the shared store, oldest first. Done messages move too, so that their
  * ids stay known. A message is removed from queues.db only when the shared store has it. After a crash between
- * these two steps the message is sent again, and the shared store recognises its id.
- *
- * Schema 1 has no place for messages that are cancelled, or not due. They stay in queues.db, and further rounds take
- * them when they are due, or when the store has schema 2. */
-#include "base/time.h"
+ * these two steps the message is sent again, and the shared store recognises its id. */
 #include "loop/timer.h"
 #include "node/store/queue_embedded.h"
 #include "shared_private.h"
 
-enum {
-    AGAIN_MS = 1000,
-    PAUSE_FACTOR = 10, /* a round reads all that was kept back, so the pause grows with its time */
-};
+enum { AGAIN_MS = 1000 };
 
 static void import_next(node_shared *shared);
 
@@ -35,18 +28,12 @@ static void on_imported(bool changed, const cx_err *err, void *arg)
     import_next(shared);
 }
 
-static void end_round(node_shared *shared, bool has_kept_back)
+static void end_import(node_shared *shared)
 {
-    if (shared->is_importing || shared->imported > 0)
-        cx_log_write(shared->options.log, CX_INFO, "handed_over_to_store", "{s:I}", "messages",
-                     (json_int_t)shared->imported);
+    cx_log_write(shared->options.log, CX_INFO, "handed_over_to_store", "{s:I}", "messages",
+                 (json_int_t)shared->imported);
     shared->is_importing = false;
-    shared->has_kept_back = has_kept_back;
-    shared->imported = shared->imported_up_to = 0;
     shared_tell_lanes(shared);
-    if (has_kept_back)
-        cx_timer_set(shared->import_timer,
-                     AGAIN_MS + PAUSE_FACTOR * (cx_now_ms() - shared->import_asked_ms));
 }
 
 static void on_exported(const node_message *messages, size_t count, int64_t last, const cx_err *err,
@@ -60,22 +47,16 @@ static void on_exported(const node_message *messages, size_t count, int64_t last
     }
     shared->exported_up_to = last;
     if (count == 0) {
-        end_round(shared, last != 0);
+        end_import(shared);
         return;
     }
     shared->imported += (int64_t)count;
-    shared_import(shared, messages, count, shared->import_due_by_ms == INT64_MAX, on_imported,
-                  shared);
+    shared_import(shared, messages, count, on_imported, shared);
 }
 
 static void import_next(node_shared *shared)
 {
-    if (shared->imported_up_to == 0)
-        shared->import_due_by_ms =
-            shared_link_schema(shared->writer) > 1 ? INT64_MAX : cx_wall_ms();
-    shared->import_asked_ms = cx_now_ms();
-    node_embedded_export(shared->options.storage, shared->imported_up_to, shared->import_due_by_ms,
-                         on_exported, shared);
+    node_embedded_export(shared->options.storage, shared->imported_up_to, on_exported, shared);
 }
 
 static void on_import_timer(evutil_socket_t fd, short what, void *arg)

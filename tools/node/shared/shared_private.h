@@ -1,6 +1,5 @@
 /* What the files of the shared store share. shared.c: the links, the counts and the state; shared_calls.c: the calls
  * of the queue; shared_import.c: what the embedded store still holds; shared_due.c: delayed messages become queued;
- * shared_upgrade.c: the migration to schema 2;
  * shared_watch.c: what connections are checked against. */
 #pragma once
 
@@ -45,12 +44,6 @@ struct node_shared {
     size_t due_served;   /* agents with due messages take turns: this many have had theirs */
     bool is_promoting;
 
-    int64_t schema;         /* as last acted on */
-    cx_list awaited;        /* the nodes that hold up the migration */
-    bool expects_migration; /* see shared_upgrade_open */
-    bool is_upgrading, is_survey_outdated;
-    bool has_no_failed; /* schema 1: no lane had a failed message at the last survey */
-
     shared_checks checks;
     cx_pool *saver; /* writes `saving`, a copy of checks.seen */
     shared_mark saving;
@@ -58,8 +51,6 @@ struct node_shared {
     bool is_unsaved, is_saving, save_has_failed;
 
     bool is_importing;
-    bool has_kept_back; /* queues.db still holds messages that schema 1 has no place for */
-    int64_t import_due_by_ms, import_asked_ms; /* of this round; see node_embedded_export */
     struct event *import_timer;
     int64_t imported;                       /* messages */
     int64_t exported_up_to, imported_up_to; /* see node_embedded_export */
@@ -75,11 +66,8 @@ void shared_tell_lanes(node_shared *shared);
 /* Runs a list of steps on the writer. changed: a step was answered, and not with a refusal. */
 void shared_change(node_shared *shared, json_t *steps, shared_outage_rule outage_rule,
                    node_queue_changed *done, void *arg);
-/* The same for steps that need schema 2. */
-void shared_change_due(node_shared *shared, json_t *steps, shared_outage_rule outage_rule,
-                       node_queue_changed *done, void *arg);
 void shared_import(node_shared *shared, const node_message *messages, size_t count,
-                   bool has_due_times, node_queue_changed *done, void *arg);
+                   node_queue_changed *done, void *arg);
 void shared_accept(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg);
 void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
@@ -105,14 +93,6 @@ void shared_due_expect(node_shared *shared, const char *agent);
 
 CX_MUST_CHECK bool shared_import_open(node_shared *shared, cx_err *err);
 void shared_import_close(node_shared *shared);
-
-/* ---- shared_upgrade.c */
-
-/* A new cluster must delay its first message. So a node that starts on schema 1 expects a migration, until it knows
- * better, or for about a second. Meanwhile sends with due times wait, and agents take nothing. */
-void shared_upgrade_open(node_shared *shared);
-void shared_upgrade_learn(node_shared *shared); /* before each news */
-void shared_upgrade_tick(node_shared *shared);
 
 /* ---- shared_watch.c */
 

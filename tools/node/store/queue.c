@@ -147,14 +147,6 @@ void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retenti
     queue->options.failed_retention_ms = failed_retention_ms;
 }
 
-bool node_queue_has_due_times(const node_queue *queue, cx_err *err)
-{
-    if (queue->has_due_times || err == NULL)
-        return queue->has_due_times;
-    cx_fail(err, CX_UNAVAILABLE, "the shared store can't delay or cancel messages yet");
-    return cx_hint(err, "it can once every node is upgraded, and reaches the store");
-}
-
 json_t *node_counts_to_json(const node_counts *counts)
 {
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "queued", (json_int_t)counts->queued,

@@ -56,9 +56,6 @@ typedef struct node_queue_options {
 void node_queue_close(node_queue **owner); /* after the storage is closed */
 void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retention_ms,
                            int64_t failed_retention_ms);
-/* False: a shared store that nodes of an earlier release still use. Then neither a message to accept nor an outcome
- * may have a due time, and nothing may be cancelled; err (may be NULL) says so. */
-bool node_queue_has_due_times(const node_queue *queue, cx_err *err);
 
 typedef struct node_acceptance {
     cx_err err;     /* code CX_OK: accepted, durably */

@@ -33,11 +33,9 @@ void node_queue_redirect(node_queue *queue, const char *id, const char *node,
 /* Blocks: before the loop. */
 CX_MUST_CHECK bool node_embedded_has_messages(node_storage *storage, bool *has_messages,
                                               cx_err *err);
-/* The oldest few messages; `last` stands for the last of them. None: the embedded store is empty now if `last` is 0,
- * else it has only those that due_by_ms keeps back. */
+/* The oldest few messages; `last` stands for the last of them. None: the embedded store is empty now. */
 typedef void node_embedded_exported(const node_message *messages, size_t count, int64_t last,
                                     const cx_err *err, void *arg);
-/* First removes the messages that the other store has: up to this `last` of an earlier answer; 0: none.
- * Unless due_by_ms is INT64_MAX, messages that are due later, or cancelled, stay here. It changes only with stored_up_to 0. */
-void node_embedded_export(node_storage *storage, int64_t stored_up_to, int64_t due_by_ms,
-                          node_embedded_exported *done, void *arg);
+/* First removes the messages that the other store has: up to this `last` of an earlier answer; 0: none. */
+void node_embedded_export(node_storage *storage, int64_t stored_up_to, node_embedded_exported *done,
+                          void *arg);

@@ -42,7 +42,6 @@ struct node_queue {
     cx_map *lanes;
     node_counts sum;
     node_totals totals;
-    bool has_due_times;
     node_storage *storage;     /* embedded */
     struct event *purge_timer; /* embedded */
     struct queue_due *due;     /* embedded: see queue_due.c */

@@ -7,31 +7,18 @@ enum { EXPORT_MAX = 200, EXPORT_BYTES_MAX = 1024 * 1024 };
 
 typedef struct export_job {
     node_job job;
-    int64_t stored_up_to, due_by_ms, last;
+    int64_t stored_up_to, last;
     node_message messages[EXPORT_MAX];
     size_t count;
     node_embedded_exported *done;
     void *arg;
 } export_job;
 
-/* ?2 is due_by_ms. */
-#define LEAVES_SQL \
-    "(?2 = 0x7fffffffffffffff OR (state <> 'cancelled' AND coalesce(due_at, 0) <= ?2))"
-
 /* They count as purged, so that none counts as lost. */
-static bool remove_rows(cx_db *db, int64_t up_to, int64_t due_by_ms, cx_err *err)
+static bool remove_rows(cx_db *db, int64_t up_to, cx_err *err)
 {
-    return cx_db_run(db, "DELETE FROM message WHERE seq <= ?1 AND " LEAVES_SQL,
-                     CX_ARGS(cx_integer(up_to), cx_integer(due_by_ms)), err) &&
+    return cx_db_run(db, "DELETE FROM message WHERE seq <= ?1", CX_ARGS(cx_integer(up_to)), err) &&
            queue_write_totals(db, &(node_totals){.purged = cx_db_changes(db)}, err);
-}
-
-static bool find_any(cx_db *db, bool *has_messages, cx_err *err)
-{
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    return cx_db_prepare(db, "SELECT 1 FROM message LIMIT 1", &statement, err) &&
-           cx_step(statement, has_messages, err);
 }
 
 static void free_messages(export_job *job)
@@ -50,15 +37,13 @@ static bool export_work(node_storage *storage, node_job *base, cx_err *err)
 
     free_messages(job);
     /* What went on to another node is that node's message. */
-    if (!remove_rows(db, job->stored_up_to, job->due_by_ms, err) ||
+    if (!remove_rows(db, job->stored_up_to, err) ||
         !cx_db_prepare(db,
                        "SELECT " QUEUE_COLUMNS ", seq FROM message WHERE NOT (state = 'done' AND"
-                       " substr(lane, 1, 3) = '" NODE_LANE_OUT "') AND seq > ?1 AND " LEAVES_SQL
-                       " ORDER BY seq",
+                       " substr(lane, 1, 3) = '" NODE_LANE_OUT "') AND seq > ?1 ORDER BY seq",
                        &statement, err))
         return false;
     cx_bind_int(statement, 1, job->stored_up_to);
-    cx_bind_int(statement, 2, job->due_by_ms);
     while (job->count < EXPORT_MAX && size < EXPORT_BYTES_MAX) {
         node_message *message = &job->messages[job->count];
 
@@ -71,12 +56,7 @@ static bool export_work(node_storage *storage, node_job *base, cx_err *err)
         size += strlen(message->content) + (message->reply == NULL ? 0 : strlen(message->reply));
     }
     cx_statement_done(&statement);
-    if (job->count > 0)
-        return true;
-    if (!remove_rows(db, INT64_MAX, job->due_by_ms, err) || !find_any(db, &row, err))
-        return false;
-    job->last = row;
-    return true;
+    return job->count > 0 || remove_rows(db, INT64_MAX, err);
 }
 
 static void export_done(node_job *base)
@@ -91,18 +71,21 @@ static void export_done(node_job *base)
 
 bool node_embedded_has_messages(node_storage *storage, bool *has_messages, cx_err *err)
 {
-    return find_any(node_storage_db(storage, NODE_QUEUES_DB), has_messages, err);
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+
+    return cx_db_prepare(node_storage_db(storage, NODE_QUEUES_DB), "SELECT 1 FROM message LIMIT 1",
+                         &statement, err) &&
+           cx_step(statement, has_messages, err);
 }
 
-void node_embedded_export(node_storage *storage, int64_t stored_up_to, int64_t due_by_ms,
-                          node_embedded_exported *done, void *arg)
+void node_embedded_export(node_storage *storage, int64_t stored_up_to, node_embedded_exported *done,
+                          void *arg)
 {
     export_job *job = cx_alloc(1, sizeof *job);
 
     job->job = (node_job){
         .work = export_work, .done = export_done, .database = NODE_QUEUES_DB, .durable = true};
     job->stored_up_to = stored_up_to;
-    job->due_by_ms = due_by_ms;
     job->done = done;
     job->arg = arg;
     node_storage_add(storage, &job->job);

@@ -456,7 +456,6 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
 
     queue->engine = &engine;
     queue->storage = storage;
-    queue->has_due_times = true;
     queue->options = *options;
     queue->lanes = cx_map_open();
     queue->purge_timer = evtimer_new(loop, queue_on_purge, queue);
