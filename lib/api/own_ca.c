@@ -40,7 +40,7 @@ static bool is_key_pinned(const char *path, STACK_OF(X509) * pinned)
            has_cert_for(pinned, key);
 }
 
-/* Releases up to 0.3.0 moved any CA from below cert_dir to a place that counts. */
+/* A host may hold a CA that a release up to 0.3.0 has moved, unchecked, from below cert_dir to a place that counts. */
 static bool is_other_than_pinned(const char *dir, STACK_OF(X509) * pinned)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(dir, "ca.crt");

@@ -133,4 +133,4 @@ int64_t cx_timeout_for(const cx_run *run, int64_t step_ms);
 /* For one call of several: call_ms, or what is left of --timeout when that is less. Never less than 1. */
 int64_t cx_timeout_within(const cx_run *run, int64_t call_ms);
 
-extern const char cx_version[]; /* "0.1.0", from the Makefile */
+extern const char cx_version[]; /* MAJOR.MINOR.PATCH, from the Makefile */

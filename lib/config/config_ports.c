@@ -1,5 +1,5 @@
 /* The closed ports of a lone host. The choice is a file of its own, so that config.yaml keeps the addresses for the day when they
- * are opened, and an earlier release can still read it. */
+ * are opened. */
 #include <string.h>
 
 #include "base/io.h"

@@ -4,7 +4,7 @@
  * signer's certificate has expired, the signature alone proves nothing: see expired_ms.
  *
  * "lost":true beside the text says that the host is lost, and that nobody has given it up. It decides only about alerts, and
- * is not signed: 0.3.0 refuses a text with another key, but keeps and passes on the whole order. */
+ * is not signed: the signed text has no other keys, and nodes keep and pass on the whole order. */
 #pragma once
 
 #include "pki/order.h"

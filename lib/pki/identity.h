@@ -4,7 +4,7 @@
  * OU is "node", a service's "service".
  *
  * An owner is an admin whose certificate also has the extension CX_OWNER_OID. The extension is not
- * critical, so a release that does not know it sees an admin.
+ * critical, so a program that does not know it sees an admin.
  *
  * A service is a program that is no part of cx, such as a web server. Its certificate proves its name
  * to others and gives no right in the cluster. The exception is a sender: a service whose certificate names agents

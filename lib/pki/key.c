@@ -168,7 +168,7 @@ bool cx_key_from_pem(cx_bytes pem, const char *name, const char *passphrase, EVP
     found = decode_usual_key(pem);
     if (found == NULL)
         found = decode_key(pem, &ask);
-    /* OpenSSL, and release 0.2 and older, encrypt with the blanks. */
+    /* The keys that OpenSSL, or release 0.2.0 and older, have stored are encrypted with the blanks. */
     if (found == NULL && passphrase != NULL && strcmp(passphrase, trimmed) != 0)
         found = decode_key(pem, &(struct passphrase_ask){.passphrase = passphrase});
     ERR_clear_error();

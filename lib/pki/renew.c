@@ -36,8 +36,6 @@ static bool make_body(const cx_renewal *renewal, X509 *old, EVP_PKEY *key, char 
         return false;
     document = json_pack("{s:s, s:s}", "certificate_pem", (const char *)pem.data, "csr_pem",
                          (const char *)csr.data);
-    /* Set only when needed, because a CA of 0.1.0 refuses fields that it does not
-     * know. */
     if (renewal->force)
         json_object_set_new(document, "force", json_true());
     if (renewal->validity_ms != 0)

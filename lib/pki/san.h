@@ -5,8 +5,8 @@
  * compared with strcmp. cx-ca stores and prints them, so their form must stay.
  *
  * The agents that a service may send to are in the same list, as `sends_to:AGENT`: so they are approved, kept by a renewal
- * and compared as its names are. In a certificate each is an otherName of the type CX_SENDS_TO_OID, which other programs and
- * earlier releases skip. */
+ * and compared as its names are. In a certificate each is an otherName of the type CX_SENDS_TO_OID, which other programs
+ * skip. */
 #pragma once
 
 #include <openssl/x509v3.h>

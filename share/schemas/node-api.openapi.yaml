@@ -975,7 +975,7 @@ paths:
                   due_times: {type: boolean, description: "this node takes messages with due times, and specs with workers, order, retry and status_word"}
                   protocols:
                     type: array
-                    description: of agents that this node can run; releases without this list know json only
+                    description: of agents that this node can run
                     items: {enum: [json, lines]}
                   witness:
                     type: object

@@ -198,27 +198,3 @@ grants() {
     assert_json '[.agents[].id], [.errors[].id]' $'["timely"]\n["late"]'
     knows 2 timely
 }
-
-# bats test_tags=night
-@test "beside a node of 0.3.0, specs and joins work, and what that node takes from an expired key goes no further" {
-    local old
-    need_release 0.3.0
-    old=$(build_release 0.3.0 build/cx-node)/build
-    build_release 0.3.0 build/cx-starter
-    PATH=$old:$PATH nodes_up 1
-    join_node 2
-    wait_until 20 grants 2
-    issue_brief 5
-    NODE=2 api "$BRIEF" PUT /api/v1/agents/timely --data-binary "$SPEC"
-    wait_until 10 knows 1 timely
-    wait_until 10 has_expired
-
-    run request adam PUT /api/v1/agents/late --data-binary \
-        "$(backdated '{agent: "late", version: $at, suspended: false, spec: $spec}' | jq --argjson spec "$SPEC" '{order: ., spec: $spec}')"
-    assert_json .changed true
-    join_node 3
-
-    wait_until 40 knows 3 timely
-    wait_until 20 has_refused 2 late
-    knows 2 timely
-}

@@ -161,13 +161,3 @@ has_attempt_on() {
     run --separate-stderr cx-health agents
     assert_json '[.checks[] | select(.status != "ok") | [.name, .status, .parts]]' '[["agent_responsiveness","warning",["stuck"]]]'
 }
-
-@test "a node of an earlier release: its failed messages are counted, and nobody is told to cancel them" {
-    make_certs
-    write_config
-    write_policies
-    start_fake "$(all_say '.messages.failed = 3')"
-    start_watch
-    wait_until 20 notified 1
-    [[ $(last_message) == "3 failed messages. "*"retry --failed --node node-1\`"* && $(last_message) != *"messages cancel"* ]]
-}

@@ -55,7 +55,7 @@ deploy_echo() { # ID [MORE]
     deploy "$1" "{\"id\": \"$1\", \"protocol\": \"lines\", \"command\": [\"cat\"], \"capabilities\": [\"copy\"]${2:+, $2}}"
 }
 
-# keeps_to_its_own AGENT [STATUS]: through node-1, wherever the agent runs. STATUS answers other content under its own id.
+# keeps_to_its_own AGENT: through node-1, wherever the agent runs.
 keeps_to_its_own() {
     local to="\"receiver\": \"$1\"" id
     wait_until 30 answers adam "{$to, \"message_id\": \"$1-adam\", \"content\": \"secret\"}"
@@ -64,7 +64,7 @@ keeps_to_its_own() {
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .reply]' '["done","mine"]'
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"again\"}" 10s
-    assert_equal "$(http_status)" "${2:-409}"
+    assert_equal "$(http_status)" 409
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .duplicate, .reply]' '["done",true,"mine"]'
     id=$(post shop "{$to, \"content\": {\"n\": 1.50}}" | jq -r .message_id)
@@ -233,24 +233,4 @@ answers() {
 is_shut_out() {
     post "$1" '{"receiver": "echo"}' || true
     [[ $(http_status) == @(000|401|403) ]]
-}
-
-# bats test_tags=long
-@test "sender: a node that knows no senders refuses it, and its agents serve it through a new node" {
-    local earlier
-    embedded_only
-    need_history d9b7e257
-    earlier=$("$CX_ROOT/test/compat/build-release" d9b7e257 all)
-    write_node 1
-    write_node 2
-    with_gossip 1
-    with_gossip 2
-    start_node 1
-    PATH=$earlier/build:$PATH start_node 2
-    wait_until 10 sees_alive 2
-    on 2 deploy_echo echo
-
-    run on 2 post shop '{"receiver": "echo"}'
-    assert_equal "$(http_status)" 403
-    keeps_to_its_own echo 200 # that node takes other content for a repetition
 }

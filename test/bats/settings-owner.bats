@@ -220,17 +220,3 @@ assert_refused() {
     cx-backup keygen
     assert_equal "$(stat -c %U first/backup/{identity.txt,sign.key} | xargs)" "root root"
 }
-
-# bats test_tags=long
-@test "an earlier release takes an owner's certificate for an admin's, and reads the CA's records" {
-    local old
-    need_release 0.2.0
-    old=$(build_release 0.2.0 build/cx-ca)/build/cx-ca
-    issue alice owner
-    run --separate-stderr "$old" verify --cert alice/operator.crt --purpose client
-    assert_json .valid true
-    run --separate-stderr "$old" show alice/operator.crt
-    assert_json '.items[0].identity | [.role, .owner]' '["admin",null]'
-    "$old" issue --operator bob --role admin --output bob
-    "$old" audit verify
-}

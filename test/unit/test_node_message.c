@@ -374,7 +374,7 @@ static void who_was_proved_to_send_it_travels_with_the_message(void **state)
     static const struct {
         const char *name, *hops, *by, *last;
     } rows[] = {
-        {"a node of an earlier release: itself", "[]", "node/node-2", "node-2"},
+        {"a message that was stored without hops: the node itself", "[]", "node/node-2", "node-2"},
         {"the forwarding node vouches for the first one",
          "[{\"node_id\":\"node-1\",\"event\":\"sent\",\"at\":\"1970-01-01T00:00:01Z\",\"by\":"
          "\"operator/al\"},"

@@ -21,7 +21,7 @@ static int64_t joined_ms_of(char kind, size_t at)
 }
 
 /* A letter for each node, this one first; a capital has the order. o: was there. n: has just joined. l: joined after the expiry,
- * but hours ago. e: of an earlier release. s: is silent. x: is silent, and the order is its farewell. a: the same, but answers.
+ * but hours ago. s: is silent. x: is silent, and the order is its farewell. a: the same, but answers.
  * Only this node: f: was off at the expiry. r: was restarted after it. */
 static bool is_taken(const char *kinds, bool is_complete)
 {
@@ -49,8 +49,7 @@ static bool is_taken(const char *kinds, bool is_complete)
             order.leaver = names[i];
         if (i == 0 || kinds[i] == 's' || kinds[i] == 'x')
             continue;
-        if (kinds[i] != 'E')
-            node_witnesses_mark(answer, nodes[i].birth_ms);
+        node_witnesses_mark(answer, nodes[i].birth_ms);
         node_witnesses_begin(witnesses, names[i], answer);
         node_witnesses_add(witnesses, names[i], kinds[i] < 'a' ? "order" : "another");
     }
@@ -61,10 +60,10 @@ static bool is_taken(const char *kinds, bool is_complete)
 
 static void most_nodes_that_were_there_must_have_the_order(void **state)
 {
-    static const char *const taken[] = {"oOO", "oOOOs", "nO", "nOnnn", "nOOs", "nONs",
-                                        "fO",  "fOx",   "nE", "nEE",   "lOO"};
-    static const char *const refused[] = {"oO",  "oOo", "oOOoo", "oNn", "nOo", "nOs", "nNn", "lO",
-                                          "nOl", "rO",  "fOo",   "oOx", "fOa", "oEE", "oOE", "no"};
+    static const char *const taken[] = {"oOO",  "oOOOs", "nO",  "nOnnn", "nOOs",
+                                        "nONs", "fO",    "fOx", "lOO"};
+    static const char *const refused[] = {"oO", "oOo", "oOOoo", "oNn", "nOo", "nOs", "nNn",
+                                          "lO", "nOl", "rO",    "fOo", "oOx", "fOa", "no"};
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(taken); i++)

@@ -41,7 +41,7 @@ static json_t *sort_agents(const json_t *agents)
     return list;
 }
 
-/* Of all its workers together. A node of an earlier release names none, and has one. */
+/* Of all its workers together. */
 static json_int_t in_flight_limit(const json_t *agent)
 {
     json_int_t workers = cx_api_count(agent, "workers");

@@ -253,7 +253,7 @@ bool bundle_collect_traces(bundle_source *source, bundle_collector *collector, c
         {"traces", "/api/v1/messages?state=failed&limit=200"},
         {"traces", "/api/v1/messages?state=in_flight&limit=200"},
         {"traces", "/api/v1/messages?state=queued&limit=200"},
-        {"traces", "/api/v1/messages?state=delayed&limit=200"}, /* earlier releases refuse it */
+        {"traces", "/api/v1/messages?state=delayed&limit=200"},
         {"traces", "/api/v1/messages?limit=200"},
         {NULL, NULL},
     };

@@ -117,8 +117,7 @@ bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, 
         (agents != NULL && !cx_sans_add_agents(&sans, agents, err)) ||
         !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, node_id, err))
         return false;
-    if (strcmp(node_id, claim.service) != 0) /* a request of 0.3.0 names the service instead */
-        memcpy(store->kept_on, node_id, strlen(node_id) + 1);
+    memcpy(store->kept_on, node_id, strlen(node_id) + 1);
     if (!ca_token_spend(store, &claim, key, self->option->validity_ms, &cert, &changed, err)) {
         audit_refusal(store, "certify_refused", claim.service, err);
         return false;

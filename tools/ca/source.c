@@ -102,7 +102,7 @@ static bool ask_for_renewal(const ca_source *source, const char *node_cert, cons
     return true;
 }
 
-/* The node asks only after a refusal: a CA of 0.3.0 renews nothing for another, and a service must not depend on its node. */
+/* The node asks only after a refusal: a service must not depend on its node. */
 static bool renew_there(const ca_source *source, EVP_PKEY *key, X509 *old, X509 **cert, cx_err *err)
 {
     cx_identity holder;

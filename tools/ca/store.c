@@ -152,7 +152,8 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
                        cx_json_time(cx_cert_not_after_ms(cert)));
     if (identity->kind == CX_IDENTITY_OPERATOR)
         json_object_set_new(fields, "role", json_string(cx_identity_role_word(identity)));
-    if (identity->is_owner) /* lines of 0.3.0 say "admin" for an owner, so readers go by this */
+    /* Readers go by `owner`: in the lines that 0.3.0 has stored, an owner's role is "admin". */
+    if (identity->is_owner)
         json_object_set_new(fields, "owner", json_true());
     if (identity->is_sender)
         json_object_set_new(fields, "sends_to", cx_json_texts(&agents));
@@ -297,7 +298,7 @@ bool ca_db_open_read(const ca_place *place, cx_db **db, cx_err *err)
 {
     if (cx_db_open(place->db, MIGRATIONS, CX_COUNT(MIGRATIONS), true, db, err))
         return true;
-    /* An earlier release may still have to use the file, so it is not migrated. */
+    /* A reader changes nothing, so it migrates a copy of a file with an older schema. */
     if (err->code == CX_CONFIG)
         return cx_db_open_copy(place->db, MIGRATIONS, CX_COUNT(MIGRATIONS), db, err);
     if (err->code != CX_NOT_FOUND)

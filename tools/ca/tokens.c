@@ -9,9 +9,7 @@
 #include "base/time.h"
 #include "pki/san.h"
 
-/* For a service, the column node_id has "SERVICE/NAME,NAME". So the first 0.2.0 can still open ca.db,
- * and lets no node in with such a token. A sender has "SERVICE+AGENT,AGENT/NAME,NAME": an earlier release lists that,
- * and finds no service of this name. */
+/* For a service, the column node_id has "SERVICE/NAME,NAME". For a sender it has "SERVICE+AGENT,AGENT/NAME,NAME". */
 
 /* A token as it is recorded. */
 struct record {

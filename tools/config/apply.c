@@ -50,44 +50,6 @@ static bool check_directory(const cx_run *run, const char *directory, cx_err *er
     return errors.count == 0 || cx_conf_fail(&errors, err);
 }
 
-static bool has_frequent_backups(const settings_file *file)
-{
-    static const char *const keys[] = {"backup", "schedule", "incremental_backup", "frequency"};
-    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
-    CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
-    cx_err ignored;
-
-    if (strcmp(file->path, "policies/backup.yaml") != 0 ||
-        !cx_conf_parse(cx_buffer_bytes(&file->content), file->path, &conf, &errors, &ignored))
-        return false;
-
-    const cx_conf_node *node = cx_conf_root(conf);
-
-    for (size_t i = 0; node != NULL && i < CX_COUNT(keys); i++)
-        node = cx_conf_at(node, keys[i]);
-    return node != NULL && node->text != NULL && cx_ends_with(node->text, "m");
-}
-
-/* A host of an earlier release would refuse such a policy, and with it all later settings. */
-static bool check_releases(const settings_survey *survey, const settings_file *file, cx_err *err)
-{
-    if (!has_frequent_backups(file))
-        return true;
-    for (size_t i = 0; i < survey->count; i++) {
-        const settings_host *host = &survey->hosts[i];
-        const char *release = json_string_value(json_object_get(host->tags, "version"));
-
-        if (host->has_opted_in && !host->has_left && release != NULL &&
-            strverscmp(release, "0.6.0") < 0)
-            return cx_fail(
-                       err, CX_UNAVAILABLE,
-                       "%s: backups every few minutes need cx 0.6.0 on all hosts, but %s runs %s",
-                       file->path, host->node.items->node_id, release) ||
-                   cx_hint(err, "nothing was changed; upgrade it with caxton rolling-upgrade");
-    }
-    return true;
-}
-
 /* No error: the host may be about to join. */
 static void remark_unknown_hosts(const settings_survey *survey, const settings_file *file)
 {
@@ -177,11 +139,8 @@ static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
     if (!settings_survey_ask(&survey, checks_base, err) ||
         (checks_base && !settings_check_not_stale(&survey, directory, &files, err)))
         return false;
-    for (size_t i = 0; i < files.count; i++) {
-        if (!check_releases(&survey, &files.items[i], err))
-            return false;
+    for (size_t i = 0; i < files.count; i++)
         remark_unknown_hosts(&survey, &files.items[i]);
-    }
     if (run->table)
         remark_next_times(run, survey.config, directory);
     return settings_publish(

@@ -89,20 +89,11 @@ static bool fail_elsewhere(const cx_run *run, const char *id, const cx_err *miss
 }
 
 /* Checks that the process runs on this host: its number alone could belong to another process
- * here. A node of 0.1.0 does not report when the process began; then it must be a
- * child of the node's own process. */
+ * here. */
 static bool check_host(const char *id, const cx_api_node *node, pid_t pid, uint64_t started_ticks,
-                       pid_t node_pid, cx_err *err)
+                       cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = cx_format("/proc/%d/stat", (int)pid);
-    CX_AUTO(cx_buffer_free) cx_buffer content = {0};
-    cx_err ignored;
-    debug_stat stat;
-
-    if (started_ticks != 0
-            ? cx_process_started(pid) == started_ticks
-            : cx_read_file(path, 4096, &content, &ignored) &&
-                  debug_read_stat(cx_buffer_bytes(&content), &stat) && stat.ppid == node_pid)
+    if (started_ticks != 0 && cx_process_started(pid) == started_ticks)
         return true;
     cx_fail(err, CX_UNAVAILABLE, "agent %s: its process %d, started by %s, is not on this host", id,
             (int)pid, cx_api_node_name(node));
@@ -140,7 +131,7 @@ static bool find_subject(const cx_run *run, const struct profile_options *option
     CX_AUTO(cx_json_free) json_t *agent = NULL;
     CX_AUTO(cx_json_free) json_t *state = NULL;
     cx_err missing = {0};
-    int64_t pid, node_pid;
+    int64_t pid;
 
     if (!debug_open_one(run, option->node, &scope, err))
         return false;
@@ -150,15 +141,13 @@ static bool find_subject(const cx_run *run, const struct profile_options *option
                      scope.timeout_ms, &state, err))
         return false;
     pid = cx_json_int_or_zero(agent, "pid");
-    node_pid = cx_json_int_or_zero(state, "pid");
     if (pid <= 1 || pid > INT32_MAX)
         return cx_fail(err, CX_UNAVAILABLE, "agent %s has no process: it is %s", about->agent,
                        cx_json_text_or_empty(agent, "state"));
     about->pid = (pid_t)pid;
     about->node_id = cx_strdup(cx_json_text_or_empty(state, "node_id"));
     return check_host(about->agent, &scope.nodes.items[0], about->pid,
-                      (uint64_t)cx_json_int_or_zero(agent, "started_ticks"), (pid_t)node_pid,
-                      err) &&
+                      (uint64_t)cx_json_int_or_zero(agent, "started_ticks"), err) &&
            choose_worker(run, agent, option->worker, about, err);
 }
 

@@ -122,7 +122,7 @@ static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_ce
         return by_certificate ? "it is unreachable, and fetches the keys when it is back"
                               : "it is unreachable; copy the key ring file to it before it is back";
     if (!holder->answered)
-        return by_certificate ? "no answer; it may be a previous version, or a serf agent, which "
+        return by_certificate ? "no answer; it may be a serf agent, which "
                                 "needs gossip_keys_by: gossip on all nodes"
                               : "no answer; caxton cluster status on that member may say why";
     return holder->reason[0] ? holder->reason : "it has other keys";

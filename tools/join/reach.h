@@ -7,7 +7,7 @@
 
 /* Listens at the addresses of the configuration, and asks a seed's node to connect to the advertised ones. UNAVAILABLE when
  * a seed has tried and nothing arrived. Nothing is checked in a dry run, for a node that has run before, and when no seed
- * can be asked: it may start later, or be of 0.2.0 or older. */
+ * can be asked: it may start later. */
 CX_MUST_CHECK bool reach_check(const cx_run *run, const cx_config *config, const cx_list *seeds,
                                cx_err *err);
 /* place_write_config for a host that has its certificate. Without an address in the options, it advertises the one by which

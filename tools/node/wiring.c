@@ -29,7 +29,7 @@ static void tell_change(node_self *node)
     node_hosting_look(node->hosting);
 }
 
-/* A node that stops must not say "draining": watchers of 0.3.0 would silence its host. */
+/* A node that stops says so: "draining" is for a drain that somebody has asked for. */
 static const char *state_tag(const node_self *node)
 {
     if (node->is_recovering)

@@ -63,12 +63,6 @@ static bool cancel_on(cancelling *work, const cx_api_node *node, const char *id)
 
     if (!cx_api_call(work->scope.api, node, "POST", path, NULL, work->scope.timeout_ms, &answer,
                      &error)) {
-        /* The text is that of the earlier releases, which lack this route. */
-        if (error.code == CX_NOT_FOUND && strstr(error.message, "no such path") != NULL) {
-            cx_fail(&error, CX_UNAVAILABLE, "%s runs an earlier release, which can't cancel",
-                    node->node_id);
-            cx_hint(&error, "upgrade it");
-        }
         if (error.code != CX_NOT_FOUND)
             add_error(work, node, id, &error);
         return error.code != CX_NOT_FOUND;

@@ -1,5 +1,5 @@
 /* Before the service starts, as root: the state folders of the node's agents for the service's user. On the disk they stay the
- * node's, so backups, restores and 0.1.0 find what they know. */
+ * node's, so backups and restores find what they know. */
 #include <errno.h>
 #include <pwd.h>
 #include <string.h>

@@ -101,9 +101,7 @@ static bool ask_hosts(settings_survey *survey, const char *path, cx_err *err)
         settings_host *host = &survey->hosts[i];
 
         host->error = errors[i];
-        if (answers[i].status == 404)
-            host->answer = json_object(); /* an earlier release */
-        else if (answers[i].status != 0)
+        if (answers[i].status != 0)
             (void)!cx_api_answer_json(&answers[i], &host->answer, &host->error);
         if (host->answer != NULL)
             host->has_opted_in = json_is_true(json_object_get(host->answer, "opted_in"));
@@ -296,8 +294,6 @@ const char *settings_host_absence(const settings_host *host)
         return host->has_left ? "the node has left the cluster" : "the host is down";
     if (host->answer == NULL)
         return host->error.message;
-    if (json_object_get(host->answer, "opted_in") == NULL)
-        return "an earlier release: upgrade cx there, then sudo caxton config opt-in";
     return host->has_opted_in ? NULL : "not opted in: sudo caxton config opt-in on that host";
 }
 

@@ -48,7 +48,7 @@ size_t settings_survey_voters(const settings_survey *survey);
 bool settings_survey_has_majority(const settings_survey *survey, int64_t size);
 /* Whether the host has this version, and all its daemons use it. */
 bool settings_host_uses(const settings_host *host, const settings_version *version);
-/* Why the host can't follow the settings at all: it is down, has not opted in, or runs an earlier release. Else NULL. */
+/* Why the host can't follow the settings at all: it is down, or has not opted in. Else NULL. */
 const char *settings_host_absence(const settings_host *host);
 /* What keeps a host that has a version from using it. Caller owns. */
 char *settings_host_delay(const settings_host *host);

@@ -113,13 +113,9 @@ static bool prepare_order(const cx_run *run, const char *run_id, struct caller *
     caller->text = step_text(&step);
     caller->deadline_ms = cx_now_ms() + step.timeout_ms + GRACE_MS;
     cx_api_keep_connections(caller->api);
-    if (post(caller, "/api/v1/steps?dry_run=1", json_pack("{s:s}", "text", caller->text), false,
-             &answer, err))
-        return cx_api_sign(caller->api, caller->text, &caller->order, err);
-    if (err->code != CX_NOT_FOUND)
-        return false;
-    cx_fail(err, CX_UNAVAILABLE, "%s runs a release that takes no orders", step.node);
-    return cx_hint(err, "upgrade cx on that host, and run there: sudo caxton config opt-in");
+    return post(caller, "/api/v1/steps?dry_run=1", json_pack("{s:s}", "text", caller->text), false,
+                &answer, err) &&
+           cx_api_sign(caller->api, caller->text, &caller->order, err);
 }
 
 /* Reads what stdin has now. It may never end, and the command may never read it. */

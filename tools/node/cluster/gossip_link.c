@@ -37,8 +37,7 @@ static void on_nodes_told(const json_t *answer, const cx_err *err, void *arg)
     node_gossip *gossip = arg;
 
     (void)answer;
-    /* An agent of 0.1.0 counts what gossip tells. */
-    if (err != NULL && err->code != CX_USAGE && node_gossip_is_connected(gossip))
+    if (err != NULL && node_gossip_is_connected(gossip))
         cx_log_error(gossip->options.log, CX_WARN, "gossip_nodes_failed", err);
 }
 

@@ -263,10 +263,7 @@ static bool is_unable_node(const hosted_agent *hosted, const node_placed *placed
 
     if (strcmp(node_id, options->node_id) == 0)
         return placed->version == hosted->unable_version;
-    return placed->version == node_router_unable_version(options->router, node_id, hosted->id) ||
-           (placed->spec != NULL &&
-            (!node_router_speaks(options->router, node_id, placed->spec->protocol) ||
-             !node_router_knows_keys(options->router, node_id, placed->spec)));
+    return placed->version == node_router_unable_version(options->router, node_id, hosted->id);
 }
 
 static void choose_owner(hosted_agent *hosted, const node_placed *placed)

@@ -338,7 +338,7 @@ static const char *why_not(const node_target *target)
     case NODE_TARGET_AWAY:
         return "the node that hosts it, or may have it, is unreachable or drained";
     case NODE_TARGET_BETWEEN: return "it is on its way to another node";
-    case NODE_TARGET_PEER: return "its node runs a release without due times";
+    case NODE_TARGET_PEER:
     case NODE_TARGET_LOCAL:
     case NODE_TARGET_UNKNOWN: break;
     }
@@ -370,13 +370,7 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
         return;
     switch (target.kind) {
     case NODE_TARGET_LOCAL: bring_home(lane, target.agent); return;
-    case NODE_TARGET_PEER:
-        if (!lane->is_early ||
-            node_router_has_due_times(lane->outbox->options.router, target.node)) {
-            save_target(lane, &target);
-            return;
-        }
-        break;
+    case NODE_TARGET_PEER: save_target(lane, &target); return;
     case NODE_TARGET_AWAY:
     case NODE_TARGET_BETWEEN:
     case NODE_TARGET_UNKNOWN: break;
@@ -394,8 +388,7 @@ static node_target find_early_target(const node_outbox *outbox, const char *rece
     const node_router *router = outbox->options.router;
     node_target target = node_router_find(router, receiver, receiver);
 
-    if (outbox->options.shared != NULL || node_capability_of(receiver) != NULL ||
-        (target.kind == NODE_TARGET_PEER && !node_router_has_due_times(router, target.node)))
+    if (outbox->options.shared != NULL || node_capability_of(receiver) != NULL)
         target.kind = NODE_TARGET_UNKNOWN;
     return target;
 }

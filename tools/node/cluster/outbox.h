@@ -8,8 +8,7 @@
  * To an agent with placement any it is sent again wherever that runs (once.h). Another one goes to no other
  * node, and holds up its lane, until that node answers or is no member any more.
  *
- * Delayed messages go when no queued one is left, and wait on the receiver's node. For a node of a release without due
- * times, and for a capability, they wait here.
+ * Delayed messages go when no queued one is left, and wait on the receiver's node. For a capability they wait here.
  *
  * With a shared store nothing is sent to another node. A message waits here only while its receiver is not known or
  * takes nothing, and then moves to the receiver's lane within the store. */

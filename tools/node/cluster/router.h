@@ -74,14 +74,6 @@ void node_router_refresh(node_router *router, void (*done)(void *arg), void *arg
 /* The version of the agent's spec that this node says it can't run, for want of a program, say; 0: none. */
 int64_t node_router_unable_version(const node_router *router, const char *node_id,
                                    const char *agent);
-/* Whether that node can run agents with this protocol: 0.1.0 knows json only. */
-bool node_router_speaks(const node_router *router, const char *node_id, node_protocol protocol);
-/* Whether that node knows due times, and the keys of specs that came with them. False while its registry is not read. */
-bool node_router_has_due_times(const node_router *router, const char *node_id);
-/* Whether that node knows all keys of the spec; likewise. */
-bool node_router_knows_keys(const node_router *router, const char *node_id, const node_spec *spec);
-/* A member that has not left, and is known to run a release that refuses a key of the spec; NULL: none. */
-const char *node_router_too_old_for(const node_router *router, const node_spec *spec);
 
 /* Whether that other node is alive, and neither drained nor stopping. */
 bool node_router_is_active(const node_router *router, const char *node_id);

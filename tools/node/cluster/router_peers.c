@@ -14,7 +14,6 @@ enum {
     RETRY_FIRST_MS = 500,
     RETRY_MAX_MS = 30000,
     MEMBERS_MS = 5000, /* so long after our start the gossip agent may still be joining */
-    UPGRADE_LOOK_MS = 2000,
 };
 
 /* ---- what peers host */
@@ -119,10 +118,6 @@ static bool take_registry(peer *from, const cx_http_answer *answer, cx_err *err)
     from->agents = json_incref(json_object_get(registry, "agents"));
     cx_json_free(&from->unable);
     from->unable = json_incref(json_object_get(registry, "unable"));
-    cx_json_free(&from->protocols);
-    from->protocols = json_incref(json_object_get(registry, "protocols"));
-    from->has_due_times = json_is_true(json_object_get(registry, "due_times"));
-    from->has_max_waits = json_is_true(json_object_get(registry, "max_waits"));
     from->fetched = cx_json_int_or_zero(registry, "revision");
     rebuild_hosts(from->router);
     if (from->router->options.learned != NULL)
@@ -179,19 +174,13 @@ static void fetch_registry(peer *from)
                 on_fetched, started);
 }
 
-/* An upgrade changes no revision. So a node of an earlier release is asked again after any news of the members. */
-static bool may_be_upgraded(const peer *known)
-{
-    return known->agents != NULL && !known->has_max_waits;
-}
-
 static void on_retry(evutil_socket_t fd, short what, void *arg)
 {
     peer *from = arg;
 
     (void)fd;
     (void)what;
-    if (from->revision != from->fetched || may_be_upgraded(from))
+    if (from->revision != from->fetched)
         fetch_registry(from);
 }
 
@@ -202,7 +191,6 @@ static void free_peer(peer *gone)
     event_free(gone->retry_timer);
     cx_json_free(&gone->agents);
     cx_json_free(&gone->unable);
-    cx_json_free(&gone->protocols);
     cx_free(&gone->node_id);
     cx_free(&gone->api);
     cx_free(&gone);
@@ -265,8 +253,6 @@ static void take_member(node_router *router, const json_t *member)
     seen->revision = (int64_t)strtoll(revision, NULL, 10);
     if (seen->alive && seen->revision != seen->fetched)
         fetch_registry(seen);
-    else if (may_be_upgraded(seen) && !evtimer_pending(seen->retry_timer, NULL))
-        cx_timer_set(seen->retry_timer, UPGRADE_LOOK_MS);
 }
 
 /* Those that failed, left, or are not listed are away; who is not listed for long is forgotten. */
@@ -391,52 +377,6 @@ int64_t node_router_unable_version(const node_router *router, const char *node_i
     const peer *known = cx_map_get(router->peers, node_id);
 
     return known == NULL ? 0 : cx_json_int_or_zero(known->unable, agent);
-}
-
-bool node_router_speaks(const node_router *router, const char *node_id, node_protocol protocol)
-{
-    const peer *known = cx_map_get(router->peers, node_id);
-    const json_t *word;
-    size_t i;
-
-    if (protocol == NODE_PROTOCOL_JSON)
-        return true;
-    json_array_foreach (known == NULL ? NULL : known->protocols, i, word)
-        if (json_is_string(word) &&
-            strcmp(json_string_value(word), node_protocol_word(protocol)) == 0)
-            return true;
-    return false;
-}
-
-bool node_router_has_due_times(const node_router *router, const char *node_id)
-{
-    const peer *known = cx_map_get(router->peers, node_id);
-
-    return known != NULL && known->has_due_times;
-}
-
-bool node_router_knows_keys(const node_router *router, const char *node_id, const node_spec *spec)
-{
-    const peer *known = cx_map_get(router->peers, node_id);
-
-    if (spec->waits_max > 0)
-        return known != NULL && known->has_max_waits;
-    return !node_spec_needs_due_times(spec) || node_router_has_due_times(router, node_id);
-}
-
-const char *node_router_too_old_for(const node_router *router, const node_spec *spec)
-{
-    size_t cursor = 0;
-    void *value = NULL;
-
-    while (cx_map_next(router->peers, &cursor, NULL, &value)) {
-        const peer *each = value;
-
-        if (each->agents != NULL && !each->left &&
-            !node_router_knows_keys(router, each->node_id, spec))
-            return each->node_id;
-    }
-    return NULL;
 }
 
 bool node_router_is_active(const node_router *router, const char *node_id)

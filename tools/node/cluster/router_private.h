@@ -18,13 +18,11 @@ typedef struct peer {
     node_router *router;
     char *node_id, *api;
     bool alive, left;
-    bool is_active;    /* its tag says that it is in service */
-    int64_t revision;  /* what its tag says */
-    int64_t fetched;   /* the revision of `agents`; -1: none */
-    json_t *agents;    /* array of the registry's entries, or NULL */
-    json_t *unable;    /* see node_router_unable_version */
-    json_t *protocols; /* see node_router_speaks */
-    bool has_due_times, has_max_waits;
+    bool is_active;   /* its tag says that it is in service */
+    int64_t revision; /* what its tag says */
+    int64_t fetched;  /* the revision of `agents`; -1: none */
+    json_t *agents;   /* array of the registry's entries, or NULL */
+    json_t *unable;   /* see node_router_unable_version */
     bool fetching;
     bool again;      /* somebody wants to know what is so now: the fetch under way began before */
     bool seen;       /* in the members' list that is being read */

@@ -327,7 +327,6 @@ static void on_learned(const node_start_answer *answers, const cx_err *err, void
     end_call(ended, answers);
 }
 
-/* A node of 0.1.0 doesn't know the path: it remembers nothing. */
 static bool read_answer(const call *ended, const cx_http_answer *answer, node_start_answer *answers,
                         cx_err *err)
 {
@@ -336,11 +335,6 @@ static bool read_answer(const call *ended, const cx_http_answer *answer, node_st
     if (answer->status == 0) {
         *err = answer->error;
         return false;
-    }
-    if (answer->status == 404) {
-        for (size_t i = 0; i < ended->news.start_count; i++)
-            answers[i] = (node_start_answer){.attempt = ended->news.starts[i].attempt};
-        return true;
     }
     if (!cx_json_parse(cx_buffer_bytes(&answer->body), ANSWER_MAX, ended->node_id, &document, err))
         return false;

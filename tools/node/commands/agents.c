@@ -1,9 +1,9 @@
-/* agents: name the agents that need a look after an upgrade from 0.1.0. */
+/* agents: name the agents whose specs need a look, because 0.1.0 has stored them. */
 #include "commands.h"
 #include "config/config.h"
 #include "node/store/storage.h"
 
-/* 0.1.0 knew neither `read` nor `write`, and its agents saw the whole host. */
+/* The specs that 0.1.0 has stored have neither `read` nor `write`, and their agents saw the whole host. */
 static const char without_paths_sql[] =
     "SELECT id FROM (SELECT id, spec FROM agent UNION SELECT id, spec FROM placed)"
     " WHERE json_valid(spec) AND coalesce(json_array_length(spec, '$.read'), 0)"
@@ -49,7 +49,7 @@ static bool run_agents(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command node_review_agents = {
     .name = "agents",
-    .summary = "name the agents that need a look after an upgrade from 0.1.0",
+    .summary = "name the agents that need a look because 0.1.0 has stored their specs",
     .description =
         "Reads registry.db in data_dir directly, so the node may be stopped, or of an earlier "
         "release. without_paths: agents whose spec has neither `read` nor `write`. They see only "

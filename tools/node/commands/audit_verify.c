@@ -239,7 +239,7 @@ static bool audit_verify(cx_run *run, const void *parsed, cx_err *err)
     wanted = option->head != NULL ? cx_hex((cx_bytes){digest, sizeof digest}) : NULL;
     if (!read_chain(path, wanted, &all, err))
         return false;
-    /* Releases up to 0.3.0 wrote no second log. */
+    /* The logs that releases up to 0.3.0 have stored are all in the first file. */
     if (!read_chain(operators_path, NULL, &of_operators, err) && err->code != CX_NOT_FOUND)
         return false;
     run->answer_no = all.broken_at != 0 || of_operators.broken_at != 0;

@@ -33,10 +33,8 @@ static bool run_revocations(cx_run *run, const void *target, cx_err *err)
                                    answers[i] != NULL, "changed", has_changed);
 
         changed = changed || has_changed;
-        /* A node of 0.2.0 does not say it, and ignores a list whose number is not higher. */
         json_object_set_new(result, "enforced",
-                            json_boolean(json_is_true(json_object_get(answers[i], "enforced")) ||
-                                         (has_changed && !run->dry_run)));
+                            json_boolean(json_is_true(json_object_get(answers[i], "enforced"))));
         if (answers[i] == NULL) {
             json_object_set_new(result, "reason", cx_json_text(errors[i].message));
             run->answer_no = true;

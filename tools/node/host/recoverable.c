@@ -163,7 +163,7 @@ static json_t *find_storage_error(const json_t *note)
 
 static json_t *describe_drill(const cx_config *config)
 {
-    CX_AUTO(cx_json_free) /* 0.3.0 kept it in data_dir */
+    CX_AUTO(cx_json_free) /* 0.3.0 has stored the note in data_dir */
     json_t *note = read_note(cx_note_path(config, "drill", ".json"))
                        ?: read_note(cx_config_data(config, "drill.json"));
     const json_t *backup;

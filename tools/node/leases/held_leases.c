@@ -208,7 +208,6 @@ static void ask_others(node_held_leases *held_leases, held_lease **begun, size_t
         granter *to = held_leases->granters[i];
         bundle *batch;
 
-        /* Apart from the claims: a node of 0.1.0 refuses the whole request. */
         if (now_ms - to->memory_asked_ms >= RECOVERY_MS &&
             node_recovery_wants(node_leases_recovery(held_leases->options.leases), to->node_id))
             held_leases_ask_memory(held_leases, to);

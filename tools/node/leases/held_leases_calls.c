@@ -11,7 +11,6 @@ enum {
     CONNECT_MS = 1000,
     SILENT_MS = 4000, /* without an answer for so long, and SILENT_CALLS in a row */
     SILENT_CALLS = 3,
-    REFUSED_MS = 10000, /* until a node of 0.1.0 is asked for its memory again */
     ANSWER_MAX = 4 * 1024 * 1024,
 };
 
@@ -155,8 +154,6 @@ static void on_answer(cx_http_answer *answer, void *arg)
         set_answers(held_leases, sent->to, answer->status != 0);
         if (!good) {
             learn_memory(sent, NULL);
-            if (sent->claims.memory != NULL && answer->status == 400)
-                sent->to->memory_asked_ms = cx_now_ms() + REFUSED_MS;
             if (sent->to->silent_calls <= 1)
                 cx_log_write(held_leases->options.log, CX_INFO, "granter_failed", "{s:s, s:o}",
                              "node", sent->to->node_id, "reason", cx_json_text(err.message));

@@ -166,7 +166,7 @@ bool recovery_load_state(node_recovery *recovery, cx_err *err)
         !node_recovery_get(db, "ran_until", &recovery->stopped_ms, err) ||
         !node_recovery_get(db, "remembers", &remembers, err))
         return false;
-    if (recovery->counted > 0) /* 0.1.0 was here, and has stored whatever it granted */
+    if (recovery->counted > 0) /* a leases.db that 0.1.0 has stored has all that it granted */
         remembers = 1;
     recovery->file = name_file(path);
     is_copy = file != 0 && file != recovery->file && !is_last;

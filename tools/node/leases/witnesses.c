@@ -5,7 +5,7 @@
 enum { EARLY_MS = 30 * 1000 }; /* nodes that join together have heard of each other by then */
 
 struct node_witnesses {
-    json_t *tellers; /* {NODE_ID: {"witness"?: as it was marked, "orders": {ORDER_ID: true}}} */
+    json_t *tellers; /* {NODE_ID: {"witness": as it was marked, "orders": {ORDER_ID: true}}} */
 };
 
 static bool has_just_joined(const node_witness_roll *roll, size_t at, int64_t joined_ms,
@@ -72,8 +72,7 @@ bool node_witnesses_judge(const node_witnesses *witnesses, const node_witness_ro
         bool has_left =
             told == NULL && order->leaver != NULL && strcmp(order->leaver, node->node_id) == 0;
 
-        if (json_object_get(json_object_get(told, "orders"), order->id) != NULL &&
-            (was_away || mark != NULL))
+        if (json_object_get(json_object_get(told, "orders"), order->id) != NULL)
             have++;
         else if (!has_left && !has_just_joined(roll, i, cx_json_int_or_zero(mark, "joined_ms"),
                                                order->expired_ms, now_ms))

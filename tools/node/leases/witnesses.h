@@ -6,8 +6,6 @@
  * of that count if it was away when the certificate expired, and came less than NODE_WITNESSES_CATCH_UP_MS ago: it joined, was
  * restored, or is this node and was off. The oldest node never counts as one that joined.
  *
- * Nodes of 0.3.0 and earlier believe the time in the order. They are witnesses only for a node that was away.
- *
  * Pure. Times are wall times. */
 #pragma once
 
@@ -19,7 +17,7 @@ typedef struct node_witnesses node_witnesses;
 
 node_witnesses *node_witnesses_open(void);
 void node_witnesses_close(node_witnesses **owner);
-/* Says in an answer to another node that this one takes orders by these rules, and when it joined or was restored. */
+/* Says in an answer to another node when this one joined or was restored. */
 void node_witnesses_mark(json_t *answer, int64_t joined_ms);
 /* `teller` has shown its certificate and answered. What it told before is forgotten. */
 void node_witnesses_begin(node_witnesses *witnesses, const char *teller, const json_t *answer);

@@ -70,7 +70,7 @@ static int by_id(const void *a, const void *b)
     return strcmp(node_agent_spec(*left)->id, node_agent_spec(*right)->id);
 }
 
-/* Agents with placement any that 0.1.0 has left: no node that joins later runs them. */
+/* Agents with placement any that 0.1.0 has stored unsigned: no node that joins later runs them. */
 static json_t *unsigned_ids(const node_registry *registry)
 {
     json_t *ids = json_array();

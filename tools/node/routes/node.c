@@ -298,6 +298,7 @@ static json_t *registry_json(const node_self *node)
 
     while ((agent = node_agents_next(node->agents, &cursor)) != NULL)
         json_array_append_new(agents, registry_entry(node, agent));
+    /* A node of 0.7.0 reads the last three keys, and gives fewer agents and messages to a peer without them. */
     return json_pack("{s:s, s:I, s:o, s:o, s:o, s:b, s:b}", "node_id", node->config->node_id,
                      "revision", (json_int_t)node_registry_revision(node->registry), "agents",
                      agents, "unable", node_hosting_unable(node->hosting), "protocols",

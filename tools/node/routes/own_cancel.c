@@ -35,7 +35,7 @@ static void end_part(cancelling *work)
     } else if (work->unasked.code != CX_OK) {
         node_answer_error(call, &work->unasked);
     } else if (!call->who.is_sender) {
-        /* No 404: that is how an earlier release answers this route. */
+        /* No 404: the node that asks takes any error for a node that may have the message. */
         node_answer_changed(call, false, 200, json_pack("{s:b}", "changed", false));
     } else {
         cx_fail(&err, CX_NOT_FOUND, "%s has no message %s", work->by, call->id);
@@ -92,7 +92,7 @@ static void fail_unasked(cancelling *work, const char *why)
 {
     cx_fail(&work->unasked, CX_UNAVAILABLE, "%s may be on a node that can't be asked: %s",
             work->call->id, why);
-    cx_hint(&work->unasked, "try again when that node is back, and upgraded");
+    cx_hint(&work->unasked, "try again when that node is back");
 }
 
 static void on_withdrawn(const json_t *answer, const cx_err *err, void *arg)

@@ -60,8 +60,7 @@ static void ask_for_order(node_call *call, int64_t spec_version, bool suspended)
 
     cx_fail(&err, CX_PERMISSION, "%s: a change of an agent with placement any has to be signed",
             call->id);
-    cx_hint(&err, "upgrade cx on the host where you run this command, or run it on an upgraded "
-                  "host: the command then signs with your certificate");
+    cx_hint(&err, "use `caxton agents`, which signs with your certificate");
     if (spec_version != 0)
         json_object_set_new(sign, "of", json_integer((json_int_t)spec_version));
     document = cx_err_to_json(&err);
@@ -145,21 +144,6 @@ static void answer_plan(node_call *call, const node_spec *spec)
                           "revision", (json_int_t)node_registry_revision(call->node->registry)));
 }
 
-/* A node that can't read the spec would go on running the one before it. False: it was answered. */
-static bool is_known_to_all(node_call *call, const node_spec *spec)
-{
-    const char *old = node_router_too_old_for(call->node->router, spec);
-    cx_err err;
-
-    if (old == NULL)
-        return true;
-    cx_fail(&err, CX_INVALID, "%s: %s runs an earlier release, which knows no %s", spec->id, old,
-            spec->waits_max > 0 ? "max_waits" : "workers, order, retry or status_word");
-    cx_hint(&err, "upgrade all nodes first, or pin the agent to an upgraded one");
-    node_answer_error(call, &err);
-    return false;
-}
-
 void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
 {
     CX_AUTO(node_spec_free) node_spec *spec = owned;
@@ -178,8 +162,6 @@ void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
         answer_placed(call, false, false);
         return;
     }
-    if (!is_known_to_all(call, spec))
-        return;
     if (call->dry_run) {
         answer_plan(call, spec);
         return;

@@ -249,17 +249,6 @@ static void aim_at_lane(const sending *batch, send_item *item, node_target *targ
     *target = (node_target){.kind = NODE_TARGET_LOCAL, .agent = lane.agent};
 }
 
-/* Whether the store that is to keep the message can keep its due time. */
-static bool keeps_due_time(const node_self *node, const node_target *target, cx_err *err)
-{
-    return target->kind == NODE_TARGET_LOCAL ||
-           node_router_has_due_times(node->router, target->node) ||
-           cx_fail(err, CX_INVALID,
-                   "%s is on %s, which runs an earlier release: it can't delay a message",
-                   target->agent, target->node) ||
-           cx_hint(err, "upgrade %s first", target->node);
-}
-
 /* Chooses the way to the item's receiver. False: it has none, and has failed or got a keeper. */
 static bool choose_target(sending *batch, send_item *item, node_target *target)
 {
@@ -282,15 +271,13 @@ static bool choose_target(sending *batch, send_item *item, node_target *target)
         refuse_target(batch, item, target);
         return false;
     }
-    item->open =
-        item->message.due_at_ms == 0 || keeps_due_time(batch->call->node, target, &item->err);
     cx_free(&item->message.lane);
     item->message.lane = cx_strdup(target->agent);
-    return item->open;
+    return true;
 }
 
-/* Chooses the way to the item's keeper: another node, or the outbox. False: it has failed. */
-static bool aim_at_keeper(const sending *batch, send_item *item, node_target *target)
+/* Chooses the way to the item's keeper: another node, or the outbox. */
+static void aim_at_keeper(const sending *batch, send_item *item, node_target *target)
 {
     const node_self *node = batch->call->node;
     node_message *message = &item->message;
@@ -298,14 +285,12 @@ static bool aim_at_keeper(const sending *batch, send_item *item, node_target *ta
     *target =
         (node_target){.kind = NODE_TARGET_PEER, .agent = message->receiver, .node = item->keeper};
     if (strcmp(item->keeper, node->config->node_id) != 0)
-        return true;
+        return;
     *target = (node_target){.kind = NODE_TARGET_LOCAL, .agent = item->kept_for};
     cx_free(&message->host);
     cx_free(&message->lane);
     message->lane = cx_format(NODE_LANE_OUT "%s", item->kept_for);
     message->awaited = batch->wait_ms > 0;
-    item->open = message->due_at_ms == 0 || keeps_due_time(node, target, &item->err);
-    return item->open;
 }
 
 void send_route_items(sending *batch)
@@ -324,8 +309,11 @@ void send_route_items(sending *batch)
         send_item *item = &batch->items[i];
         node_target target;
 
-        if (!item->open || !(item->keeper != NULL ? aim_at_keeper(batch, item, &target)
-                                                  : choose_target(batch, item, &target)))
+        if (!item->open)
+            continue;
+        if (item->keeper != NULL)
+            aim_at_keeper(batch, item, &target);
+        else if (!choose_target(batch, item, &target))
             continue;
         cx_free(&item->agent);
         item->agent = cx_strdup(target.agent);

@@ -96,9 +96,9 @@ void send_take_relayed(const sending *batch, send_item *item, json_t *result)
         cx_free(&item->agent); /* that node has waited */
         return;
     }
-    if (result != NULL)
+    if (result != NULL) {
         cx_err_from_json(result, &err);
-    if (result == NULL || err.code == CX_USAGE) { /* an earlier release lacks the route */
+    } else {
         cx_fail(&err, CX_UNAVAILABLE, "%s can't keep messages for %s", item->keeper,
                 item->kept_for);
         cx_hint(&err, "try again with the same message_id");

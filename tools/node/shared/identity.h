@@ -2,8 +2,7 @@
  *
  * A name does not tell: most clusters have the default one. So the store carries a label with a random id, and the
  * fingerprints of the authorities that its cluster has had. A node may use the store if it trusts one of these, or
- * remembers the id. It then adds its other authorities, and so the label follows each change of the CA. Nodes of 0.2.0
- * neither read nor change the label.
+ * remembers the id. It then adds its other authorities, and so the label follows each change of the CA.
  *
  * A node also remembers how far the store had come. It refuses a store that is another one, or is behind: that was
  * emptied or restored, or is an old primary. Only `cx-node store accept` ends this, for all nodes at once.

@@ -406,7 +406,7 @@ void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, 
         SHARED_HURRIED, done, arg);
 }
 
-/* It changes no lane and no count, so it needs neither a lock nor a verb that earlier releases lack. */
+/* It changes no lane and no count, so it needs neither a lock nor a verb of cx.work(). */
 void shared_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     call *started = new_call(queue, SHARED_HURRIED, change_done, arg);

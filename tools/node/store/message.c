@@ -75,7 +75,7 @@ static bool is_hop(const json_t *hop, const char *node_id, const char *event)
            (node_id == NULL || cx_json_has_text(hop, "node_id", node_id));
 }
 
-/* The first hop, which says who sent the message; NULL: 0.1.0 took it. */
+/* The first hop, which says who sent the message; NULL in a message that 0.1.0 has stored. */
 static json_t *sent_hop(const json_t *hops)
 {
     json_t *first = json_array_get(hops, 0);

@@ -104,8 +104,8 @@ bool node_message_is_same_send(const node_message *message, const node_message *
 char *node_message_name(const node_message *message);
 
 /* An attempt that cx itself has cut short is not among a message's `attempts`, but the agent must hear that the work
- * may have begun. The number of such stops is kept at the end of the queued message's `error`: every store, also one
- * that older nodes share, keeps that from one attempt to the next. with_waits: the number includes the waits of `max_waits`. */
+ * may have begun. The number of such stops is kept at the end of the queued message's `error`: every store
+ * keeps that from one attempt to the next. with_waits: the number includes the waits of `max_waits`. */
 int64_t node_message_stops(const node_message *message);
 char *node_message_note_stops(const char *error, int64_t stops,
                               bool with_waits); /* caller owns the text */
@@ -123,8 +123,7 @@ CX_MUST_CHECK bool node_message_deliver_text(const node_message *message, cx_buf
  * answer is JSON, and text only if it is no JSON. */
 char *node_message_answer_text(const node_message *message, cx_bytes line);
 /* The line for a peer: the message as it came, for this agent, with its way here as more hops; of more
- * than NODE_HOPS_MAX its origin and its last ways. It has "due_at" only if that is after now_ms: earlier releases
- * refuse the key. */
+ * than NODE_HOPS_MAX its origin and its last ways. It has "due_at" only if that is after now_ms. */
 void node_message_forward(const node_message *message, const char *agent, const char *node_id,
                           int64_t now_ms, cx_buffer *line);
 /* When, by its hops, this node sent it on for the last time; 0: never. Wall time of this node. */

@@ -27,11 +27,10 @@
  * keep from the others what was changed by its own API; and bring back an agent that was removed more than
  * NODE_PLACED_KEEP_MS ago.
  *
- * Versions that 0.1.0 made are not signed. Those that a node has in its registry.db stay and run;
+ * Versions that 0.1.0 has stored are not signed. Those that a node has in its registry.db stay and run;
  * no node takes one from another node, or from an API client, and there is no date for that to change. A node
  * that has not got the version says that it can't run it, so that the nodes that have it do. To deploy the
- * agent again signs it. While such releases are in the cluster they get every version in the form that they
- * know; what is changed on one of them reaches only others of its kind, so changes are made on an upgraded node.
+ * agent again signs it.
  * (An unsigned version in registry.db gives nothing to who can write there: such a one rules this node anyway,
  * and no other.)
  *
@@ -52,12 +51,12 @@ enum {
 typedef struct node_placed {
     char *id;
     int64_t version;
-    char *by;        /* who signed this version; of 0.1.0: the node that made it */
+    char *by; /* who signed this version; in one that 0.1.0 has stored: the node that made it */
     node_spec *spec; /* NULL: removed */
     bool suspended;
     int64_t changed_ms;   /* wall */
     int64_t spec_version; /* the version that brought the spec; 0: as its orders say */
-    /* {"deploy","suspend"}: the orders that made it, as JSON text; NULL: none, as in 0.1.0. */
+    /* {"deploy","suspend"}: the orders that made it, as JSON text; NULL: none, as 0.1.0 has stored it. */
     char *orders;
     bool is_signed; /* by an administrator, its spec */
 } node_placed;
@@ -72,7 +71,7 @@ int64_t node_placed_next_version(int64_t known, int64_t now_ms);
 CX_MUST_CHECK bool node_placed_check_version(int64_t version, int64_t now_ms, cx_err *err);
 /* NULL: nothing is known of it. */
 bool node_placed_is_there(const node_placed *placed);
-/* {"id","version","by","suspended","changed_at","spec"}, without the orders, as 0.1.0 knows it;
+/* {"id","version","by","suspended","changed_at","spec"}, without the orders;
  * spec null: removed. New reference. */
 json_t *node_placed_to_json(const node_placed *placed);
 CX_MUST_CHECK bool node_placed_parse(const json_t *json, const char *where, node_placed *placed,

@@ -74,7 +74,7 @@ static bool delete_pinned(cx_db *db, const registry_job *job, cx_err *err)
 }
 
 /* A version that is not newer than what is there writes nothing, in both tables. One that is too far ahead of
- * the clock, as 0.1.0 took it, holds up nobody. */
+ * the clock, as 0.1.0 may have stored it, holds up nobody. */
 #define IS_OLDER                                                                 \
     "(?3 < placed.version OR (?3 = placed.version AND ?4 <= placed.changed_by))" \
     " AND placed.version <= ?5"

@@ -294,7 +294,7 @@ static bool take_retry(const json_t *json, node_spec *spec, cx_err *err)
             cx_fail(err, CX_INVALID, "spec.retry: max_pause is shorter than pause"));
 }
 
-/* A spec without the keys `workers` and `retry` keeps its order, as in releases that had neither. */
+/* A spec without the keys `workers` and `retry` keeps the order of its messages. */
 static bool is_in_order_by_default(const node_spec *spec)
 {
     return spec->workers == 1 && !spec->has_retry;
@@ -425,6 +425,12 @@ json_t *node_spec_limits(const node_spec *spec)
         (json_int_t)spec->state_bytes, "cpu_percent", (json_int_t)spec->cpu_percent);
 }
 
+static bool has_delivery_keys(const node_spec *spec)
+{
+    return !is_in_order_by_default(spec) || !spec->in_order || spec->has_status_word ||
+           spec->waits_max > 0;
+}
+
 json_t *node_spec_to_json(const node_spec *spec)
 {
     json_t *limits = node_spec_limits(spec);
@@ -450,15 +456,9 @@ json_t *node_spec_to_json(const node_spec *spec)
         json_object_set_new(json, "read", cx_json_texts(&spec->read));
     if (spec->write.count > 0)
         json_object_set_new(json, "write", cx_json_texts(&spec->write));
-    if (node_spec_needs_due_times(spec))
+    if (has_delivery_keys(spec))
         node_spec_add_delivery(spec, json);
     return json;
-}
-
-bool node_spec_needs_due_times(const node_spec *spec)
-{
-    return !is_in_order_by_default(spec) || !spec->in_order || spec->has_status_word ||
-           spec->waits_max > 0;
 }
 
 int64_t node_spec_pause_ms(const node_spec *spec, int64_t attempts)

@@ -54,12 +54,9 @@ CX_MUST_CHECK bool node_spec_parse(const json_t *json, const char *id, node_spec
                                    cx_err *err);
 void node_spec_free(node_spec **owner);
 node_spec *node_spec_copy(const node_spec *spec);
-/* New reference. What a node of 0.1.0 does not know is left out unless it was set: during a rolling
- * upgrade such nodes get the specs of placed agents, too. */
+/* New reference. Most keys that have their default are left out. */
 json_t *node_spec_to_json(const node_spec *spec);
 json_t *node_spec_limits(const node_spec *spec); /* new reference; the part "limits" */
-/* Whether it has a key that releases without due times refuse. */
-bool node_spec_needs_due_times(const node_spec *spec);
 /* The pause after this many attempts: it doubles with each one, up to pause_max_ms. */
 int64_t node_spec_pause_ms(const node_spec *spec, int64_t attempts);
 /* Lengthens a pause by up to a fifth, so that messages that failed together do not come back together. */

@@ -553,7 +553,7 @@ static bool open_to_read(const char *path, size_t database, cx_db **db, cx_err *
     return cx_db_open(path, databases[database].migrations, count, true, db, err);
 }
 
-/* 0.1.0 had no starts.db. If a later release has run here, a missing one was lost. */
+/* A data_dir that 0.1.0 has left has no starts.db. If a later release has run here, a missing one was lost. */
 static bool is_not_made_yet(const char *data_dir, size_t database, const char *path)
 {
     CX_AUTO(cx_db_close) cx_db *registry = NULL;
