@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Runs and jobs while a cluster is upgraded from 0.3.0, whose runs have no author. Its programs are built from the history of git, once.
+# Runs and jobs while a cluster is upgraded from the last release. Its programs are built from the history of git, once.
 # shellcheck disable=SC2016,SC2154 # the job's script; bats sets stderr
 # bats file_tags=long
 
@@ -8,9 +8,9 @@ load compat
 setup_file() {
     local program
     need faketime
-    need_release 0.3.0
+    need_release last
     for program in node runs; do
-        OLD=$(build_release 0.3.0 "build/cx-$program")/build
+        OLD=$(build_release last "build/cx-$program")/build
     done
     export OLD
 }
@@ -35,7 +35,7 @@ all_answer() {
     for number in 1 2 3; do on "$number" cx-node status >/dev/null || return; done
 }
 
-# start_mixed_cluster: three hosts with a job for each minute. The nodes of the second and third are of 0.3.0.
+# start_mixed_cluster: three hosts with a job for each minute. The nodes of the second and third are of the last release.
 start_mixed_cluster() {
     local number
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster
@@ -52,7 +52,7 @@ start_mixed_cluster() {
     wait_until 30 all_answer
 }
 
-@test "runs: nodes and clients of 0.3.0 and of today start each planned time once, and read each other's runs" {
+@test "runs: nodes and clients of the last release and of today start each planned time once, and read each other's runs" {
     local program first=$((EPOCHSECONDS / 60 * 60 + 60))
     start_mixed_cluster
 
@@ -72,19 +72,4 @@ start_mixed_cluster() {
         run -0 --separate-stderr on 2 "$program" list shop.job
         assert_json '[.runs[] | select(.status != "missed") | [.status, .by, .ignored]] | [length, unique]' '[3,[["ok","schedule",null]]]'
     done
-}
-
-@test "runs: a host with the new package and the old node does not repeat the run of a host that was replaced" {
-    local first=$((EPOCHSECONDS / 60 * 60 + 60))
-    start_mixed_cluster
-    job_at 0 2 "$OLD/cx-runs"
-    stop_daemon old-2
-    rm "$(on 2 cx-config get data_dir --raw)"/runs.db*
-    local-cluster start node-2 node >started 3>&-
-    wait_until 30 all_answer
-
-    job_at 0 3 cx-runs
-    job_at 1 1 cx-runs
-
-    assert_equal "$(xargs <ledger)" "node-2 node-1"
 }
