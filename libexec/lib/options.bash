@@ -218,11 +218,6 @@ mark_result() {
         | if $dry > 0 then .dry_run = true else . end'
 }
 
-# mark_dry_run: the same, for copies of released scripts.
-mark_dry_run() {
-    mark_result
-}
-
 # print_document [SENTENCES]: prints the JSON object on stdin as the result of a script. SENTENCES: a jq filter that makes the lines
 # for a terminal; without it, a terminal gets the fields that have a value.
 # shellcheck disable=SC2120 # the argument is optional

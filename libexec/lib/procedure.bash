@@ -16,8 +16,6 @@
 
 # shellcheck source=options.bash
 source "${BASH_SOURCE[0]%/*}/options.bash"
-# shellcheck source=/dev/null # shellcheck reads it by itself
-[[ $script == "$scripts"/* ]] || source "$lib/earlier-copy.bash"
 for file in owner files journal remote lock cluster baseline; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "$lib/$file.bash"

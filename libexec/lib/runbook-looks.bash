@@ -1,7 +1,7 @@
 # runbook-looks.bash: tells "nothing is wrong" from "nothing could be seen"; sourced by runbook.bash.
 #
 # A runbook goes on when a tool fails, because the other nodes may show the incident. So the frame notes each failed look of detect
-# by itself, also in a copy of an earlier release. A detect that has missed a look, and has found no symptom, proves nothing.
+# by itself, also in a runbook of the team. A detect that has missed a look, and has found no symptom, proves nothing.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

@@ -102,21 +102,19 @@ copy_ends_as() {
     )
 }
 
-@test "a copy of a released runbook or procedure, with the path of the library written into it, works" {
-    need_release 0.2.0
-    need_history 34ebdda3
-    git -C "$CX_ROOT" show "$(release_commit 0.2.0):runbooks/disk-full" | sed "s,^source .*/procedure.bash.*,source $PREFIX/share/cx/scripts/lib/procedure.bash," |
-        install /dev/stdin old
-    runbook nothing_wrong 0 as_cron ./old node-2 --threshold 99 --yes
-    git -C "$CX_ROOT" show 34ebdda3:libexec/rolling-run | sed "s,^source .*/procedure.bash.*,source $PREFIX/share/cx/scripts/lib/procedure.bash," |
-        install /dev/stdin rolling-run
-    run --separate-stderr as_cron ./rolling-run --resume no-such-run
-    assert_error not_found
+# copy_from_last_release NAME: of a runbook, as ./copy.
+copy_from_last_release() {
+    need_release last
+    git -C "$CX_ROOT" show "$(release_commit last):runbooks/$1" | install /dev/stdin copy
 }
 
-@test "a copy of a runbook of 0.6.0, and one of the team, say that nothing is wrong only if they could look" {
-    need_history 66d3e40b
-    git -C "$CX_ROOT" show 66d3e40b:runbooks/high-error-rate | install /dev/stdin copy
+@test "a runbook that was copied from the last release works" {
+    copy_from_last_release disk-full
+    runbook nothing_wrong 0 as_cron ./copy node-2 --threshold 99 --yes
+}
+
+@test "a copied runbook, and one of the team, say that nothing is wrong only if they could look" {
+    copy_from_last_release high-error-rate
     program asks 'source "$(caxton --library)/runbook.bash"' 'detect() { ! caxton agents show stray &>/dev/null || is_wrong stray; }' run_runbook
     program reads 'source "$(caxton --library)/runbook.bash"' 'detect() { [[ ! -e stray ]] || is_wrong stray; }' run_runbook
     runbook nothing_wrong 0 ./copy
@@ -128,47 +126,6 @@ copy_ends_as() {
     run -69 ./asks
     runbook nothing_wrong 0 ./reads
     local-cluster start node-1 node >/dev/null
-}
-
-@test "unchanged copies of the procedures of 0.3.0 work; an edited one that does not fit stops at its start" {
-    need_release 0.3.0
-    local name
-    for name in maintenance-mode move-ca patch rolling-{restart,upgrade,run}; do
-        git -C "$CX_ROOT" show "$(release_commit 0.3.0):libexec/$name" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin ours
-        run -0 as_cron ./ours --help
-        assert_output "$("$PREFIX/share/cx/scripts/$name" --help)"
-    done
-    as_cron ./ours --yes --nodes node-2 -- touch "$PWD/ran"
-    rm ran
-
-    sed -i 's/=10m$/=20m/' ours
-    run --separate-stderr as_cron ./ours --yes --nodes node-2 -- touch "$PWD/ran"
-    assert_error invalid
-    [[ ! -e ran ]]
-
-    git -C "$CX_ROOT" show "$(release_commit 0.3.0):libexec/tasks/cleanup_temp_files" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," >ours
-    run -0 --separate-stderr as_cron ./ours --dry-run
-    assert_json .ok true
-}
-
-@test "an unchanged copy of the service-step of 0.4.0 hands over to the installed one" {
-    need_release 0.4.0
-    git -C "$CX_ROOT" show "$(release_commit 0.4.0):libexec/service-step" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin ours
-    install -D -m 644 /dev/stdin "$etc/services/plain.yaml" <<<"{user: $(id -un), checks: {well: {exec: [/bin/true]}}}"
-
-    run -0 --separate-stderr as_cron ./ours check plain
-
-    assert_json .well true
-}
-
-@test "unchanged copies of the procedures of 0.5.0 that read a kit hand over to the installed ones" {
-    need_release 0.5.0
-    local name
-    for name in move-ca recover setup-cluster take-over; do
-        git -C "$CX_ROOT" show "$(release_commit 0.5.0):libexec/$name" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin ours
-        run -0 as_cron ./ours --help
-        assert_output "$("$PREFIX/share/cx/scripts/$name" --help)"
-    done
 }
 
 @test "without conclude, the actions run in the order of the file, after consent, and detect judges the result" {
