@@ -92,10 +92,6 @@ hold_lock() {
 hold_change_lock() {
     local name=cx-change.cx
     [[ -z $1 ]] || name=$(lease_name "cx-change.service.$1")
-    # Nodes of earlier releases would grant it together with `cluster`.
-    if ! is_dry_run && [[ $(held_lock) != @(cluster|cx-change.*) ]]; then
-        { cx-runs list --limit 1 --json 2>/dev/null || true; } | jq -e .all_nodes_keep_runs >/dev/null || name=cluster
-    fi
     hold_lock "$name" "${@:2}"
 }
 

@@ -7,7 +7,6 @@ def stop($kind; $reason): {stopped_by: $kind, reason: $reason};
 # Only the newest turn counts.
 def judge($run):
     if .complete != true then stop("no_majority"; "no majority of the nodes answers")
-    elif .all_nodes_keep_runs == false then stop("old_release"; "a node has an earlier release of cx")
     elif $run == null or $run.id == $run_id then stop(""; "")
     elif $run.status == "running" then stop("running"; "\($run.node_id) has its turn")
     elif $run.status == "lost" then stop("lost"; "\($run.node_id) has not finished its turn: caxton runs show \($run.id)")
