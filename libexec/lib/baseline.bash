@@ -1,8 +1,8 @@
 # baseline.bash: notes the checks of a host before its turn, and asks for them afterwards; jq/turn.jq stops the run if one is worse.
 # They are the host's own checks (disks, failed units and so on), and those of the services that are no part of the turn.
 #
-# The baseline is a record of the journal, so it holds for a resumed run, on any host. What has no baseline stops nothing: a turn
-# that an earlier release has begun, or a check that only the new version has.
+# The baseline is a record of the journal, so it holds for a resumed run, on any host. What has no baseline stops nothing: a host that
+# gave no answer, a turn in the journal of an earlier release, or a check that only the new version has.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
@@ -56,15 +56,17 @@ ask_changed_hosts() {
 }
 
 # ask_other_services: runs the checks of the services on $node that are no part of the turn, and prints them as a JSON array.
-# An admin may order only steps of the service, and earlier releases lack the step `others`.
+# In the turn of a service it uses the step `others`, because an admin may order only steps of that service.
 ask_other_services() {
     local document="" run_dir=""
     case $parts in
         service) document=$(on_node "$node" caxton service others "${option[service]}" 2>/dev/null) || true ;;
-        node) node_document "$node" 2>/dev/null | jq -e '.services.services[0]' >/dev/null || return ;;
+        node)
+            node_document "$node" 2>/dev/null | jq -e '.services.services[0]' >/dev/null || return
+            document=$(on_node "$node" cx-health run-checks --once --json --quiet 2>/dev/null) || true
+            ;;
         host) document='{"others":[]}' ;;
     esac
-    [[ -n $document ]] || document=$(on_node "$node" cx-health run-checks --once --json --quiet 2>/dev/null) || true
     jq -ce --arg node "$node" --arg service "${option[service]-}" -f "$lib/jq/other_services.jq" <<<"$document" 2>/dev/null
 }
 

@@ -1,5 +1,5 @@
 # look.bash: asks the hosts, and has jq/turn.jq decide; sourced by turn.bash. For a service, a host is only told
-# `caxton service STEP NAME`, and the commands are in its own description. So hosts of earlier releases take part, too.
+# `caxton service STEP NAME`, and the commands are in its own description.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
@@ -170,8 +170,7 @@ explain_silence() {
 list_descriptions() {
     local document status=0
     document=$(run_dir="" on_node "$1" cx-config services --json 2>/dev/null) || status=$?
-    ((status != 64)) || document='{"services":[]}' # a release from before services
-    ((status <= 1 || status == 64)) && jq -ce .services <<<"$document"
+    ((status <= 1)) && jq -ce .services <<<"$document"
 }
 
 # list_job_units: prints the jobs that systemd still runs on $node though no description has them. cx-runs judges the others.

@@ -70,10 +70,9 @@ wait_for_work() { # SECONDS
     esac
 }
 
-# wait_for_leases SECONDS [OPTION…]: goes on if cx-runs can't ask: a rollback may have put an earlier one on this host (64), and a
-# caller without a certificate (66) is refused by the drain.
+# wait_for_leases SECONDS [OPTION…]: goes on for a caller without a certificate (66), because the drain refuses that caller.
 wait_for_leases() {
-    showing_waits "$scratch/stderr" "" tool cx-runs wait "$node" "${@:2}" --timeout "$1s" --json >"$scratch/waited" || [[ $? == @(64|66) ]]
+    showing_waits "$scratch/stderr" "" tool cx-runs wait "$node" "${@:2}" --timeout "$1s" --json >"$scratch/waited" || (($? == 66))
 }
 
 # wait_for_service_work SECONDS: only its own jobs and its own backup count, and a copy that has failed waits for neither. The

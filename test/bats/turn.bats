@@ -64,7 +64,6 @@ all_failed | copy("c") |= {service, problem: "silent"} => wait for c
 all_failed | out("c") => next c of cab
 all_failed | out("c") | .node = "a" => wait for c
 all_failed | out("b") | out("c") => next b of bca
-all_failed | del(.hosts[].services[].critical) => next a of abc
 all_failed | .published = [] => wait for bc
 all_failed | .published = [] | .memory.critical_at = {"a/shop": 940, "b/shop": 940, "c/shop": 941} => wait for c
 END

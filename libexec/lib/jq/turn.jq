@@ -47,10 +47,9 @@ def serves: .state == "active" and .problem == null;
 def is_left_out: is_out and (.is_ours | not); # a person has drained it
 def has_failed: .critical and .critical_seconds >= failed_after_seconds;
 
-# How long a copy has been critical is known from its host's checker, or from our own looks. Only the checker of an earlier
-# release tells critical from unknown.
+# How long a copy has been critical is known from its host's checker, or from our own looks.
 def add_age($in; $published):
-    .critical = (.state != null and .problem != null and (if has("critical") then .critical else $published.critical end))
+    .critical = (.state != null and .problem != null and .critical)
     | .critical_seconds = ([$published.critical_seconds, $in.now - ($in.memory.critical_at[.id] // $in.now)] | max);
 
 # A host that does not answer has the copies that its node names. If that is silent too, `services` stays null.
