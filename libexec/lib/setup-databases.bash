@@ -6,7 +6,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 declare draft living_nodes # of setup-dialogue.bash and setup-cluster
 advice_lines_max=21
 
-# advise_on_host KIND: runs on each host. One without that server, or with an earlier release, has nothing to say.
+# advise_on_host KIND: runs on each host. One without that server has nothing to say.
 advise_on_host() {
     local top
     top=$(realpath "$(caxton --library)/../..")

@@ -14,23 +14,12 @@ is_guest() {
     [[ ! ${CX_CONFIG:-/etc/caxton/config.yaml} -ef /etc/caxton/config.yaml ]]
 }
 
-# find_rest_obstacle: prints why the rest can't be offered. A host of an earlier release could not read the description.
+# find_rest_obstacle: prints why the rest can't be offered.
 find_rest_obstacle() {
-    local node
     if is_guest; then
         echo "this node is a guest of its host, since its configuration is not in /etc/caxton"
     elif [[ -e $draft/$rest_file ]] && ! has_rest; then
         echo "another service file has the name ${rest_file#*/}"
-    else
-        at_once "$scratch/hosts" "$living_nodes" on_node cx-backup size --help
-        for node in $living_nodes; do
-            case $(<"$scratch/hosts/$node.status") in
-                0) continue ;;
-                64) echo "$node does not know that backup: upgrade it" ;;
-                *) cat "$scratch/hosts/$node.reason" ;;
-            esac
-            return
-        done
     fi
 }
 

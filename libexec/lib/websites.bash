@@ -1,7 +1,7 @@
 # websites.bash: which websites are watched or ignored; for `caxton setup`, discover and find-services.
 # shellcheck shell=bash
 
-# In the settings, as {"format": 1, "names": […]}. Hosts of an earlier release would refuse a new key of a service file.
+# In the settings, as {"format": 1, "names": […]}.
 ignored_sites_file=files/ignored-websites.json
 
 # list_watched SETTINGS: prints the URLs that the checks in this directory ask.

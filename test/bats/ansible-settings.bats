@@ -83,7 +83,7 @@ assert_stops() {
 #!/bin/sh
 shift 2
 [ "$2" = unsaved ] || exec "$@"
-echo '{"unsaved": [], "problems": [], "undescribed": [], "described": []}'
+echo '{"unsaved": [], "unsafe": [], "problems": [], "unfinished": [], "undescribed": [], "described": []}'
 END
     chmod +x remote
     CX_REMOTE=$PWD/remote run -0 caxton setup --yes --dry-run </dev/null

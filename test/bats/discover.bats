@@ -23,7 +23,7 @@ setup() {
 
 # reports NODE FIELDS
 reports() {
-    jq -n "{unsaved: [], problems: [], undescribed: [], described: []} + $2" >"$1.json"
+    jq -n "{unsaved: [], unsafe: [], problems: [], unfinished: [], undescribed: [], described: []} + $2" >"$1.json"
 }
 
 discover() {

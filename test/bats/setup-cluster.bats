@@ -23,7 +23,7 @@ setup() {
 #!/bin/sh
 shift 2
 [ "$2" = unsaved ] || exec "$@"
-echo '{"unsaved": [], "problems": [], "undescribed": [], "described": []}'
+echo '{"unsaved": [], "unsafe": [], "problems": [], "unfinished": [], "undescribed": [], "described": []}'
 END
     chmod +x remote
     export CX_REMOTE=$PWD/remote

@@ -93,7 +93,7 @@ has_no_warning() { ! warning_of "$1"; }
     as_user node-1 'sudo caxton service discover --add --yes postfix' >&2
     run -0 on node-1 cx-health run-checks postfix --once
     run -0 on node-1 cx-backup unsaved --json
-    assert_json .unwatched '[]'
+    assert_json 'any(.undescribed[]; .kind == "postfix")' false
 
     on node-1 bash -ec 'postconf -e default_transport=smtp "relayhost=[127.0.0.1]:1"; postfix reload; echo Hello | sendmail you@elsewhere.test' >&2
     wait_until 30 on node-1 bash -c 'postqueue -j | grep -q delay_reason'

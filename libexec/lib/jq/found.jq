@@ -1,7 +1,6 @@
 # Compares what find-services has found (its lines) with the host's $descriptions.
 #
-#   undescribed   servers, Compose projects and other containers with a database that no description has
-#   unwatched     the same for programs without data. The `discover` of 0.6.0 would fail on their kinds in the first list
+#   undescribed   servers, Compose projects and other containers with a database, and Postfix, if no description has them
 #   data          {kind, name, path} of what no dump has; the caller compares the paths. Also, where they apply:
 #                 part_of, the name of something undescribed; service, the description that it belongs in;
 #                 needs_edit, if to save the path is not enough; needs_own, if the rest of the host is no backup of it
@@ -158,8 +157,8 @@ def list_unsafe($found; $containers; $undumped):
         ($found | map(.kind) | unique[] | select(unit_patterns[.] and place_in(.).part_of)
             | select(dump_patterns[.] == null or [dumps(.)] == [] or IN($databases[].part_of)) | {kind: ., name: .}),
         ($projects[] | select(description_of_project == null)),
-        $undumped[]],
-    unwatched: [$found[] | select(.kind == "postfix" and (watches_postfix | not)) | {kind, name}],
+        $undumped[],
+        ($found[] | select(.kind == "postfix" and (watches_postfix | not)) | {kind, name})],
     data: [
         $databases[],
         ($found[] | select(.kind == "redis" and all(services.backup.streams[]?.save[]; contains("redis") | not))

@@ -57,7 +57,7 @@ list_new_addresses() {
 
 # ---- the other hosts
 
-# search_host NODE ADDRESS…: the host may have an earlier release, so it gets the search on stdin.
+# search_host NODE ADDRESS…: the host may have the previous release, whose library can differ, so it gets the search on stdin.
 search_host() {
     local remote_stdin=$scratch/search.tar
     tar -c -C "$lib" -f "$remote_stdin" find-address address.awk

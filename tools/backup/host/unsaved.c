@@ -281,7 +281,6 @@ static bool find_unsaved(const cx_config *config, const struct unsaved_options *
                           list_unsafe(coverage, json_object_get(report, "unsafe"), unsaved),
                           "extended", extended, "problems", problems, "undescribed",
                           copy_list(report, "undescribed"), "described", names);
-    json_object_set_new(*document, "unwatched", copy_list(report, "unwatched"));
     json_object_set_new(*document, "unfinished", copy_list(report, "unfinished"));
     if (json_is_array(json_object_get(report, "websites")))
         json_object_set_new(
