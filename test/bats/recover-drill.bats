@@ -160,9 +160,8 @@ readable_by() {
     chown daemon "$data"
     assert_equal "$(stat -c '%U %a' "$note")" "root 644"
     [[ $(stat -c '%U %a' "${note%/*}") == "root 75"[15] ]]
-    cmp "$note" "$data/drill.json"
     # A note that says "passed just now" where 0.3.0 kept it, and no sign of a backup.
-    cp --remove-destination "$note" "$data/drill.json"
+    cp "$note" "$data/drill.json"
     change_note '.at = (now - 8 * 86400 | todate)'
     rm "$data/backup.json"
     run -0 --separate-stderr dr-drill --if-due --dry-run

@@ -69,7 +69,7 @@ value_on() { # NAME KEY
     as_user node-1 'cx-config status'
     on node-1 cx-queue send --to tally --id after --content 1 --wait 30s
     assert_equal "$(jq -r .message_id "$MACHINES/node-2/var/lib/caxton/agents/tally/log.ndjson" | xargs)" "before after"
-    jq -e .ok "$MACHINES/node-1/var/lib/caxton/drill.json"
+    jq -e .ok "$MACHINES/node-1/var/lib/caxton-services/drill.json"
     assert_output --partial "No drill: this host lacks the key"
     cp "$MACHINES/node-1/etc/caxton/backup-keys/identity.txt" "$MACHINES/node-2/root/"
     on node-2 cx-restore run "$backup" --identity /root/identity.txt --target /root/back

@@ -42,7 +42,7 @@ has_come() {
     assert_output --partial "added services/files.yaml"
     has_members node-3 "web-1 web-2 web-3"
     for name in node-{1,2,3}; do
-        jq -e '.ok and ([.backups[].name] | sort == [null, "files", "rest-of-host"])' "$MACHINES/$name/var/lib/caxton/drill.json"
+        jq -e '.ok and ([.backups[].name] | sort == [null, "files", "rest-of-host"])' "$MACHINES/$name/var/lib/caxton-services/drill.json"
         run -1 grep -E 'cxj1\.|your-secret-topic' < <(on "$name" journalctl)
     done
 }

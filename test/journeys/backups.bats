@@ -149,7 +149,7 @@ AGENT
 
     # The scratch node and each `verify` work in the sandbox of the drill's unit.
     run_timer cx-backup-drill
-    run on node-1 cat /var/lib/caxton/drill.json
+    run on node-1 cat /var/lib/caxton-services/drill.json
     assert_json '[.ok, .reason, [.backups[].name]]' '[true,null,[null,"redis","postgresql","nginx"]]'
     assert_json '[.backups[].not_loaded[]]' '[]'
 }
@@ -169,7 +169,7 @@ advice_to_recover() {
 
     as_user node-1 "$(advice_to_recover)" >&2
 
-    run on node-1 cat /var/lib/caxton/drill.json
+    run on node-1 cat /var/lib/caxton-services/drill.json
     assert_json .ok true
     run ! on node-1 systemctl is-failed cx-backup-drill.service
     on node-1 rm /etc/caxton/services/late.yaml

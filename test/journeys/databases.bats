@@ -66,7 +66,7 @@ END
     as_user node-1 'for name in postgresql mariadb; do sudo cx-backup create --service $name --wait 5m; done; sudo cx-backup create --wait 5m'
     on node-1 timeout 600 systemctl start cx-backup-drill || true # one that was under way may not have had these backups
     as_user node-1 'sudo caxton backup drill --timeout 10m'
-    run on node-1 cat /var/lib/caxton/drill.json
+    run on node-1 cat /var/lib/caxton-services/drill.json
     assert_json '[.ok, [.backups[].name], [.backups[].not_loaded[]?]]' '[true,[null,"mariadb","postgresql"],[]]'
 }
 

@@ -66,7 +66,7 @@ END
         sudo caxton setup --yes --storage "file:///srv/backups?off_host=true" --kit recovery-kit.age --passphrase-file passphrase'
 
     on node-1 systemctl is-active till
-    run on node-1 cat /var/lib/caxton/drill.json
+    run on node-1 cat /var/lib/caxton-services/drill.json
     assert_json '[.ok, any(.backups[]; .name == "mysql"), [.backups[].not_loaded[]?]]' '[true,true,[]]'
     run --separate-stderr on node-1 cx-health run-checks --once --json
     assert_json '[.services[] | select((.service // .name) == "mysql").checks[] | select(.name == "sql").status]' '["ok"]'

@@ -41,7 +41,7 @@ END
 @test "restore order: the timer's drill loads the dump, and the application starts only when its rows are back" {
     on node-1 systemctl start cx-backup-drill || fail "$(on node-1 journalctl --lines 20 --unit cx-backup-drill)"
     on node-1 journalctl --lines 20 --unit cx-backup-drill
-    run on node-1 cat /var/lib/caxton/drill.json
+    run on node-1 cat /var/lib/caxton-services/drill.json
     assert_json '.backups[1] | [.ok, .verified, .not_loaded]' '[true,true,[]]'
 
     on node-1 mariadb -e 'DELETE FROM shop.orders'
