@@ -4,13 +4,13 @@
  * restore-by-hand.md; a kit for one host has this format. Format 2 is for the cluster. It adds the recovery identity to
  * identity.txt, and has the keys of each bucket as storage/credentials-N. Its kit.json adds "recovery_recipient",
  * "destinations" (see cx_settings_destination) and "repos" (the same, with a credentials_file relative to the kit). "members" is
- * {NODE_ID: API address}; 0.3.0 wrote none.
+ * {NODE_ID: API address}; a kit of 0.3.0 or older has none.
  *
  * In both, "backup_format" is the newest format of backups that the kit restores without cx; 1 where it is missing. With 2
- * the kit has the script restore-by-hand. Earlier releases ignore both, so they still open the kit.
+ * the kit has the script restore-by-hand.
  *
- * They also ignore "cx", which describes the maker: {"version", "has_package", "reason" if it has none, "formats" as in
- * base/formats.h}, and start-here/ with recover.txt and the package cx.deb. 0.6.0 wrote neither. */
+ * "cx" describes the maker: {"version", "has_package", "reason" if it has none, "formats" as in base/formats.h}. start-here/ has
+ * recover.txt and the package cx.deb. A kit of 0.6.0 or older has neither "cx" nor start-here/. */
 #pragma once
 
 #include <sys/types.h>

@@ -22,7 +22,7 @@ typedef struct cx_kit_options {
 /* Whether it can be typed on a terminal with UTF-8. */
 bool cx_kit_is_utf8_text(const char *text);
 /* Reads the first line of the file ("-": stdin), without the blanks around it. untrimmed (may be NULL) gets the line as it
- * stands, which 0.2.0 and older sealed with. Without a path it asks on the terminal, and leaves untrimmed alone.
+ * stands: a kit of 0.2.0 or older is sealed with that. Without a path it asks on the terminal, and leaves untrimmed alone.
  * For a caller that takes untrimmed, a file in UTF-16 is converted, and untrimmed gets its own bytes. */
 CX_MUST_CHECK bool cx_kit_read_passphrase(const char *path, char **passphrase, char **untrimmed,
                                           cx_err *err);

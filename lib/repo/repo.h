@@ -8,7 +8,7 @@
 #include "repo/store/dest.h"
 #include "seal/minisign.h"
 
-/* The format in repo.json stays 1: format 2 lies where earlier releases do not look. */
+/* The format in repo.json is 1, whichever format its backups have. */
 enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
 enum { CX_REPO_FUTURE_MS = 5 * 60 * 1000 }; /* a date that is less far ahead counts as now */
 

@@ -159,7 +159,7 @@ static bool has_genuine_signature(cx_repo *repo, const char *id, const cx_minisi
     return key != NULL && cx_minisign_has_comment(key, signature_of(&copy), comment);
 }
 
-/* Anybody who can write to the storage chooses this size. Only 0.1.0 could store more than the usual limit. */
+/* Anybody who can write to the storage chooses this size. Only a manifest that 0.1.0 has stored can exceed the usual limit. */
 static bool append_text(cx_repo *repo, const char *id, const cx_minisign_public *key,
                         struct copy *copy, cx_err *err)
 {

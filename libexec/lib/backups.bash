@@ -28,7 +28,7 @@ are_backups_roots() {
     $(stat -c %u "$(dirname "${CX_CONFIG:-/etc/caxton/config.yaml}")") == 0 ]]
 }
 
-# has_exposed_keys: for root. True while the node's user has the keys that a release up to 0.3.0 gave it.
+# has_exposed_keys: for root. True while the node's user owns the key files, as 0.3.0 and older have left them on a host.
 has_exposed_keys() {
     local key
     key=$(backup_key_directory)/sign.key

@@ -111,7 +111,7 @@ ca_fingerprint() {
 
 # continue_records DIR AUDIT_LOG: adds the later lines of this log to the records in DIR. After a failure, DIR is of no use.
 #
-# Up to 0.3.0 the node's user signed the backups, and could have forged the records. So the backup's database is never opened: it could
+# The node's user has signed a backup of 0.3.0 or older, and could have forged its records. So its database is never opened: it could
 # hold tokens, or triggers that undo revocations. The log holds neither, and a role comes only from a signed certificate.
 continue_records() {
     [[ -f $2 && -f $1/audit.log ]] && cmp -s -n "$(stat -c %s "$1/audit.log")" "$1/audit.log" "$2" || return 1

@@ -39,7 +39,8 @@ take_identity() {
     [[ -n ${given[cluster]-} ]] || option[cluster]=$cluster
 }
 
-# open_public_files: under a strict umask, releases up to 0.3.0 closed these files to the daemons' users. None has a secret.
+# open_public_files: if 0.3.0 or older has written these files under a strict umask, the daemons' users can't read them.
+# None has a secret.
 open_public_files() {
     local certs ca trust path paths=()
     [[ $EUID == 0 && $CX_CONFIG -ef $service_config ]] || return 0

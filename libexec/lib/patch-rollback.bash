@@ -3,7 +3,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-# is_rollback: tells the direction of the run in $run_dir. A rollback of release 0.6.0 shows it only by its steps.
+# is_rollback: tells the direction of the run in $run_dir. A journal that 0.6.0 has left shows it only by its steps.
 is_rollback() {
     [[ $(parameter to) == earlier ]] || records "$run_dir" | jq -se 'any(.[]; .phase == "rollback")' >/dev/null
 }

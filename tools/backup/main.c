@@ -31,7 +31,7 @@ int main(int argc, char **argv)
     };
     cx_err err;
 
-    /* Timers that 0.3.0 has written give the node's user the right to read every file. */
+    /* The unit files that 0.3.0 has left on a host give the node's user the right to read every file. */
     if (!cx_drop_capabilities(&err)) {
         fprintf(stderr, "cx-backup: %s\n", err.message);
         return EXIT_FAILURE;

@@ -279,7 +279,7 @@ struct load {
     cx_progress progress;
 };
 
-/* Descriptions that were written for 0.3.0 count on all units running. */
+/* A service file that was written for 0.3.0 names no `unit` in its streams, and counts on all units running. */
 static bool start_all_for(const struct load *load, const char *reason, cx_err *err)
 {
     cx_remark(load->order->run,

@@ -10,7 +10,7 @@
 
 enum { ID_LINE_SIZE = 2 * sizeof(cx_piece_id) + 1 };
 
-/* Release 0.3 refuses a whole listing for a key that it does not know, but skips attributes that no file can have. */
+/* Stored listings have these marks as extended attributes, under names that no file can have. */
 static const char changed_mark[] = "SCHILY.xattr.cx.changed",
                   holes_mark[] = "SCHILY.xattr.cx.sparse_sha256";
 static const uint8_t no_sha256[CX_SHA256_SIZE];

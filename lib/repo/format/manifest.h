@@ -46,7 +46,7 @@ typedef struct cx_manifest {
     int64_t created_ms; /* when reading began, by the node's clock */
     int64_t files, bytes;
     int64_t missing;              /* entries that could not be read: the backup has all but these */
-    cx_age_recipients recipients; /* each can open it; none: 0.1.0 made it, and did not say */
+    cx_age_recipients recipients; /* each can open it; a manifest of 0.1.0 names none */
     char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
     bool is_interim;    /* a timer has made it between the full hours */
     char *followed_by;  /* of dumps: the name that its run saves last; NULL: not said */

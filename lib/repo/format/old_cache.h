@@ -1,5 +1,5 @@
-/* The cache of releases up to 0.2. It says which files there were and on which disk, so the first backup after an upgrade notices
- * what is gone. */
+/* Reads the cache that 0.2.0 or older has left on a host. It says which files there were and on which disk, so the first backup
+ * after an upgrade notices what is gone. */
 #pragma once
 
 #include "base/io.h"

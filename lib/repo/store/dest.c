@@ -64,7 +64,7 @@ static bool refuse_address(const char *text, cx_err *err)
                    colon + 1);
 }
 
-/* Release 0.2.0 made directories such as `daily:1`. It also made `host:/folder` by mistake, which is not off the host. */
+/* A repository that 0.2.0 has made may be in a directory such as `daily:1`. One in `host:/folder` was a mistake: it is not off the host. */
 static bool is_local_name(const char *text)
 {
     return strstr(text, ":/") == NULL && strchr(text, '@') == NULL && cx_exists(text);

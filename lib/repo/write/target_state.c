@@ -17,7 +17,7 @@ static void add_texts(const json_t *texts, cx_list *list)
             cx_list_add(list, json_string_value(text));
 }
 
-/* Releases up to 0.2 have `backups` in the first line of a list of segments. */
+/* The state file that 0.2.0 or older has left is a list of segments, with `backups` in its first line. */
 static json_t *read_old_state(const char *path)
 {
     FILE *file = fopen(path, "re");

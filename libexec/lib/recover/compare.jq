@@ -1,6 +1,6 @@
 # Compares the inventories of the lost host and of this one, in both directions. Pure. The input:
 #
-#   old, new    their host.json (jq/host_facts.jq). One of 0.5.0 has no inventory, and is compared as far as it goes
+#   old, new    their host.json (jq/host_facts.jq). A host.json of 0.5.0 has no inventory, and is compared as far as it goes
 #   machine     {units, packages}: patterns of what belongs to a machine, which is never mentioned
 #   in_charge   the accounts that keep the way in that this host has given them
 #   excused     units of the lost host that run here under another name, or that this hardware has no use for

@@ -18,7 +18,7 @@ def is_database($port):
 def is_served($port; $machine_units):
     $port != "other" and (owner_of($port) | . != "login" and (startswith("cx-") or (test($machine_units) | not)));
 
-# ---- a backup of 0.5.0 or 0.6.0
+# ---- a host.json of 0.5.0 or 0.6.0
 
 # Its patterns have seen only a firewall that drops what no rule accepts, and the ports in the rules, but not for whom they are.
 def guessed_state($port):
@@ -26,7 +26,7 @@ def guessed_state($port):
     elif .inventory == null or any(.inventory.opening | keys[]; port_of == $port) then "unknown"
     else "probably shut" end;
 
-# 0.5.0 has not noted who could reach a port, nor the ports of cx.
+# A host.json of 0.5.0 does not say who could reach a port, and lacks the ports of cx.
 def guessed_reach:
     (if .inventory then .inventory.port | with_entries(select(.value | startswith("public"))) | keys
      else .ports - ["323/udp"] + ["7946/tcp", "7946/udp", "8080/tcp", "8443/tcp", "9181/tcp"] | unique end) as $ports

@@ -4,8 +4,8 @@
 
 def seconds: .issued_at[:19] + "Z" | fromdate;
 
-# Finds the certificate of a bootstrap of 0.6.0 or earlier, which did not note where the key stays. Only bootstrap makes an owner's
-# right after the first node's: `cx-join init` makes an admin's in between.
+# Finds the certificate of the bootstrap in records of 0.6.0 or older, which don't say where the key stays. Only bootstrap makes an
+# owner's right after the first node's: `cx-join init` makes an admin's in between.
 def of_earlier_bootstrap($node):
     sort_by(.issued_at) as [$first, $second]
     | $second | select(.owner and .how == "issued" and $first.kind == "node" and $first.name == $node and seconds - ($first | seconds) <= 120);

@@ -241,7 +241,7 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
     return cx_emit(run, document, err);
 }
 
-/* 0.2.0 and older sealed any identity, without a try. */
+/* A kit of 0.2.0 or older may have an identity that opens nothing. */
 bool kit_check_identity(const cx_kit_content *kit, cx_err *err)
 {
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;

@@ -42,7 +42,8 @@ static bool write_earlier_key(const char *path, const cx_earlier_key *earlier, c
     return cx_replace(path, 0644, cx_bytes_of(text), err);
 }
 
-/* The Ansible roles of 0.2.0 gave a host no sign.pub. The node's user can spoil sign.key, so that must not stop the change. */
+/* A host that the Ansible roles of 0.2.0 have set up has no sign.pub on its disk. The node's user can spoil sign.key, so that must
+ * not stop the change. */
 static bool derive_public_key(const char *folder, cx_minisign_public *key)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(folder, backup_sign_file);

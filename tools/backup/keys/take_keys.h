@@ -1,4 +1,4 @@
-/* Takes the keys of the backups from the node's user, who had them up to release 0.3.0.
+/* Takes the keys of the backups from the node's user, who owns the key files that 0.3.0 or older has left on a host.
  *
  * That user may have kept copies, so all of them are replaced. The old signing key counts only for the manifests that are
  * listed now (repo/earlier_keys.h). Each function can run again after a crash. */

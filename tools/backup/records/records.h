@@ -1,9 +1,8 @@
-/* Records: what a recovery needs besides the backups. Each host stores its own in CLUSTER/NODE/recovery/, which earlier
- * releases ignore.
+/* Records: what a recovery needs besides the backups. Each host stores its own in CLUSTER/NODE/recovery/.
  *
  *     proof-KEY-SUBJECT-DIGEST.json   an order (pki/order.h) of the node's certificate: {"kind":"backup_key","format":1,
  *                                     "cluster","node_id","sign_key","advertise_addr","api_addr","ca_url","has_ca","tags","at",
- *                                     "members"}. 0.3.0 wrote no members
+ *                                     "members"}. A proof that 0.3.0 has stored has no members
  *     keys-SUBJECT-DIGEST.json        the signing keys that the CA has recorded for all hosts (pki/recorded_keys.h)
  *     earlier-KEY-SUBJECT-DIGEST.json {"text","signature"}: the file of an earlier key (repo/earlier_keys.h), signed with today's
  *     crl-SUBJECT-DIGEST.pem          a revocation list

@@ -171,7 +171,7 @@ static bool is_same_entry(const cx_content_entry *entry, void *wanted)
     return entry == wanted;
 }
 
-/* Lists the backup, and reads its smallest file: 0.1.0 could encrypt the list and the content for different recipients. */
+/* Lists the backup, and reads its smallest file: in a backup of 0.1.0, the list and the content may have different recipients. */
 static bool try_to_open(const struct survey *survey, cx_repo *repo, const cx_manifest *manifest,
                         cx_err *err)
 {
