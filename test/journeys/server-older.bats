@@ -34,7 +34,6 @@ assert_parts_are_back() {
 
 @test "server: a recovery that the last release has begun is finished" {
     local log=$BATS_TEST_TMPDIR/begun
-    recover_command=${recover_command% --same-name}
     PACKAGE=$OLD_PACKAGE take_new_host
     on node-9 bash -ec 'cd /home/backups; rm -r caxton; cp -a at-loss caxton'
     as_admin "$recover_command --yes" >"$log" </dev/null 3>&- &
@@ -44,6 +43,6 @@ assert_parts_are_back() {
 
     install_cx node-2
     recover 0 --yes
-    assert_equal "$(on node-2 id -u admin) $(on node-2 hostname)" "1000 node-2"
+    assert_equal "$(on node-2 id -u admin) $(on node-2 hostname)" "1000 node-1"
     assert_parts_are_back
 }
