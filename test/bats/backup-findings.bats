@@ -218,16 +218,6 @@ type_command() {
     [[ $stderr == *files.yaml*expired* ]]
 }
 
-# bats test_tags=long
-@test "a drill passes a backup of 0.2.0, which has not stored the files that the settings name" {
-    need_release 0.2.0
-    set_up_node
-    echo "backup: {paths: [$PWD/src]}" >etc/services/files.yaml
-    "$(build_release 0.2.0 build/cx-backup)/build/cx-backup" create
-    run -0 --separate-stderr cx-restore drill --no-start
-    [[ $stderr == *files.yaml* ]]
-}
-
 @test "the backup after the loss of an index and its packs does not build on these packs" {
     local finder object
     head -c 100000 /dev/urandom >src/unchanged

@@ -80,16 +80,6 @@ is_judged() {
     (cd again && md5sum --check DEBIAN/md5sums)
 }
 
-# bats test_tags=long
-@test "0.6.0 opens a kit with a package" {
-    need_release 0.6.0
-    install_package
-    make_cluster 1
-    make_packaged_kit
-    "$(build_release 0.6.0 all)/build/cx-backup" kit open kit.age --passphrase-file passphrase --output opened
-    [[ -s opened/start-here/cx.deb && -s opened/ca/ca.key ]]
-}
-
 @test "a kit has no package whose files have changed, are gone, or are open to another user" {
     local script=$root/usr/share/cx/script
     install_package

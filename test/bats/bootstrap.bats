@@ -255,30 +255,24 @@ automated() {
     kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
 }
 
-# assert_owner_is_found: a recovery of node-1 would revoke the certificate of the bootstrap, but not eve's, and that of node-2 none.
-assert_owner_is_found() {
-    cx-ca issue --operator eve --role owner --output "$root/eve"
-    # shellcheck disable=SC2016 # jq has its own variables
-    run -0 jq -c -L "$CX_ROOT/libexec/lib/recover" 'include "owners"; .certificates | [left_on("node-1", "node-2") | map(.serial)]' \
-        <(cx-ca list --all --json)
-    assert_output "$(cx-ca show "$HOME/.config/caxton/operator.crt" --json | jq -c '[[.items[0].serial], []]')"
+# assert_left_on_node_1 SERIAL <RECORDS: a recovery of node-1 would revoke only this certificate, and that of node-2 none.
+assert_left_on_node_1() {
+    run -0 jq -c -L "$CX_ROOT/libexec/lib/recover" 'include "owners"; .certificates | [left_on("node-1", "node-2") | map(.serial)]'
+    assert_output "[[\"$1\"],[]]"
 }
 
 @test "bootstrap: the CA's records show which owner's certificate stays on this host" {
     export CX_CONFIG=$root/config.yaml
     automated "$(free_loopback)"
-    assert_owner_is_found
+    cx-ca issue --operator eve --role owner --output "$root/eve"
+    assert_left_on_node_1 "$(cx-ca show "$HOME/.config/caxton/operator.crt" --json | jq -r '.items[0].serial')" < <(cx-ca list --all --json)
     assert_equal "$(cx-ca list --json | jq -r '.certificates[] | select(.owner and .name != "eve").how')" "kept on node-1"
 }
 
+# The file is what `cx-ca list --all` has printed after the test above, with the programs of 0.6.0.
 @test "bootstrap: the records of 0.6.0 show that, too" {
-    local old
-    need_release 0.6.0
-    old=$(build_release 0.6.0 all)
-    export CX_CONFIG=$root/config.yaml
-    CX_BUILD=$old/build PATH=$old/libexec:$old/build:$PATH automated "$(free_loopback)"
-    assert_equal "$(cx-ca list --json | jq -r '.certificates[] | select(.owner).how')" issued
-    assert_owner_is_found
+    local records=$CX_ROOT/test/vectors/ca-records-0.6.0.json
+    assert_left_on_node_1 "$(jq -r '.certificates[] | select(.owner and .name != "eve").serial' "$records")" <"$records"
 }
 
 @test "bootstrap: --reconfigure changes the keys that differ and no other line; a wrong value changes nothing" {

@@ -95,6 +95,20 @@ redis\6379.log nobody root 600 0
 worker.log root nogroup 660 0'
 }
 
+@test "a host.json of 0.5.0, whose list of logs a user may have forged, makes new logs and changes none" {
+    need_host
+    install -m 660 -g nogroup /dev/null log/worker.log
+    install -m 666 -o nobody /dev/null log/auth.log
+    note_facts
+    jq 'del(.inventory)' facts >earlier && mv earlier facts
+    rm log/*.log
+    install -m 600 /dev/null log/auth.log
+
+    on_host <<<make_logs
+
+    assert_equal "$(stat -c '%U %G %a' log/{auth,worker}.log)" $'root root 600\nroot nogroup 660'
+}
+
 @test "of more than 1,000 logs, those that are still written are noted" {
     need_host
     touch -d 2020-01-01 log/a{1..1000}.log

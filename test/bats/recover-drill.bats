@@ -168,6 +168,19 @@ readable_by() {
     assert_json '.facts.drills | length' 1
 }
 
+node_reports_drill_of() { # TIME
+    cx-node status --json | jq -e --arg at "$1" '.recovery.drill.at == $at'
+}
+
+@test "the node reports the note that 0.3.0 has left in data_dir, until there is a new one" {
+    echo '{"format": 1, "at": "2026-01-01T00:00:00Z", "ok": true, "backups": []}' >"$data/drill.json"
+    wait_until 20 node_reports_drill_of 2026-01-01T00:00:00Z
+    describe true
+    back_up
+    dr-drill
+    wait_until 20 node_reports_drill_of "$(jq -r .at "$note")"
+}
+
 @test "while verify runs, other processes of the service's user can't read the restored files" {
     ((EUID == 0)) || skip "needs root"
     kept=$(mktemp -d -p /var/tmp)

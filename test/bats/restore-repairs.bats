@@ -228,13 +228,25 @@ make_environment() { # DIRECTORY VERSION
     assert_equal "$(cat new/{waiting/,}"$file" | xargs)" "newer ours"
 }
 
-# bats test_tags=long
+# use_list_of_version_1: the cx-restore of 0.6.0 has written test/vectors/placed-0.6.0 in `prepare` of the test below. Each of its
+# records begins with an inode and a change time, which become those of the files here.
+use_list_of_version_1() {
+    python3 - "$CX_ROOT/test/vectors/placed-0.6.0" >new/placed <<'END'
+import os, re, struct, sys
+header, records = open(sys.argv[1], "rb").read().split(b"\n", 1)
+sys.stdout.buffer.write(header + b"\n")
+for rest, path in re.findall(rb".{16}(.{40})([^\0]*)\0", records, re.DOTALL):
+    file = os.lstat(b"new/" + path)
+    sys.stdout.buffer.write(struct.pack("=Qq", file.st_ino, file.st_ctime_ns) + rest + path + b"\0")
+END
+}
+
 @test "a move that 0.6.0 has prepared goes on, with its repairs" {
-    need_release 0.6.0
+    need python3
     put "$old"/{edited,both,theirs,gone,touched,site.conf}
     ln -s stays "$old/link"
-    cp "$(build_release 0.6.0 build/cx-restore)/build/cx-restore" new
-    programs=/ prepare
+    prepare
+    use_list_of_version_1
     assert_equal "$(head -n 1 new/placed)" "cx-placed 1"
     echo ours | tee "$new"/{edited,both}
     echo newer | tee "$old"/{both,theirs,touched}

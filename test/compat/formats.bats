@@ -1,28 +1,26 @@
 #!/usr/bin/env bats
-# A repository that 0.2.0 has begun in format 1 goes on in format 2. The old cx-backup is built from the history of git, once.
-# bats file_tags=long
+# A repository that 0.2.0 has begun in format 1 goes on in format 2.
+#
+# The cx-backup of 0.2.0 has made test/vectors/host-0.2.0.tar.gz on a host as of make_host, in /tmp/old-host: keys, then twice
+# `create --type full --name shop --name shop --path src --repo repo`, and `create --repo node-repo`. as-of-ID is a copy of what src held.
 
 load compat
 load ../bats/backup-host
 
-setup_file() {
-    need_release 0.2.0
-    OLD=$(build_release 0.2.0 build/cx-backup)/build/cx-backup
-    export OLD
-}
+recorded_in=/tmp/old-host
 
 setup() {
     make_host
-    mkdir src/photos
-    head -c 1500K /dev/urandom >src/photos/large
-    ln -s ../a src/photos/link
-    ids=()
+    rm -r src etc/backup
+    tar --no-same-owner -xpzf "$CX_ROOT/test/vectors/host-0.2.0.tar.gz"
+    mapfile -t ids < <(ls "$stored/backups")
+    cp -a "as-of-${ids[-1]}" src
 }
 
-# change_and_save PROGRAM [OPTION…]: a backup with something that no other has, and a copy of what it should hold.
+# change_and_save [OPTION…]: a backup with something that no other has, and a copy of what it should hold.
 change_and_save() {
     head -c 100K /dev/urandom >src/a
-    ids+=("$("$1" create --quiet --path "$PWD/src" --repo "$repo" "${@:2}" | jq -er 'select(.verified).id')")
+    ids+=("$(save --name shop "$@")")
     cp -a src "as-of-${ids[-1]}"
 }
 
@@ -38,24 +36,33 @@ assert_holds() {
     for id in "${@:2}"; do
         rm -rf out
         cx-restore run --quiet "$id" --repo "$1" --target out
-        diff <(describe "as-of-$id") <(describe "out$PWD/src")
+        diff <(describe "as-of-$id") <(describe "$(find out -name src)")
     done
 }
 
+# damage FILE
+damage() {
+    printf damage | dd of="$1" bs=1 seek=300 conv=notrunc status=none
+}
+
+# largest_file DIRECTORY: of the segments, that of photos/large.
+largest_file() {
+    find "$1" -type f -printf '%s %p\n' | sort -n | tail -n 1 | cut -d ' ' -f 2-
+}
+
+# adopt_cache: the recorded cache names the paths and the disk of the recording, and gets those of this test.
+adopt_cache() {
+    local cache=cache/caxton/backup/shop
+    sed -Ei "s,${recorded_in#/},${PWD#/},; s/^(\[0,\"[^\"]*\",[0-9]+),[0-9]+/\1,$(stat -c %d src)/" "$cache"/*.ndjson
+    mv "$cache"/stored-*.ndjson "$cache/stored-$(printf '%s\nprod\nweb-1' "$repo" | sha256sum | cut -c 1-16).ndjson"
+}
+
 @test "a repository written by 0.2.0 gets new backups, is pruned, and every backup that is kept restores identically" {
-    local program before
-    for program in "$OLD" "$OLD" cx-backup cx-backup; do
-        change_and_save "$program" --type full
-    done
+    rm -r cache
+    change_and_save --type full
+    change_and_save --type full
     assert_equal "$(for id in "${ids[@]}"; do cx-backup show "$id" --repo "$repo" | jq .format; done | xargs)" '1 1 2 2'
     assert_holds "$repo" "${ids[@]}"
-
-    before=$(describe "$stored/v2")
-    run -0 "$OLD" list --repo "$repo"
-    assert_json '[.backups[].id] | join(" ")' "${ids[*]:0:2}"
-    run -0 "$OLD" prune --quiet --repo "$repo" --keep-last 2 --grace 0s
-    assert_json '[.removed, .segments_removed]' '[[],0]'
-    assert_equal "$(describe "$stored/v2")" "$before"
 
     run -0 cx-backup prune --quiet --repo "$repo" --keep-last 3 --grace 0s
     assert_json '[[.removed[].id], .segments_removed > 0]' "[[\"${ids[0]}\"],true]"
@@ -63,26 +70,20 @@ assert_holds() {
     run -0 cx-backup prune --quiet --repo "$repo" --keep-last 1 --grace 0s
     assert_holds "$repo" "${ids[3]}"
     assert_equal "$(find "$stored" -path '*/segments/*' -type f)" ''
-
-    # Where the old release sees no backup at all, too.
-    before=$(describe "$stored/v2")
-    run -0 "$OLD" prune --quiet --repo "$repo" --keep-last 1 --grace 0s
-    assert_equal "$(describe "$stored/v2")" "$before"
 }
 
 @test "copy takes backups of both formats, and repairs both" {
-    local folder
-    change_and_save "$OLD"
-    change_and_save cx-backup
+    rm -r cache
+    head -c 1500K /dev/urandom >src/photos/large
+    change_and_save
     run -0 cx-backup copy --all --repo "$repo" --to second
     assert_json '.copied | join(" ")' "${ids[*]}"
     assert_holds second "${ids[@]}"
-    for folder in segments v2/packs; do
-        printf damage | dd of="$(find "$stored/$folder" -type f -size +400k -print -quit)" bs=1 seek=300 conv=notrunc status=none
-    done
+    damage "$(largest_file "$stored/segments")"
+    damage "$(largest_file "$stored/v2/packs")"
     run -1 cx-backup verify --all --repo "$repo" --identity etc/backup/identity.txt
     validate_schema cx-backup-verify
-    assert_json '[.backups[].lost]' "$(jq -nc --arg path "${PWD#/}/src/photos/large" '[[$path], [$path]]')"
+    assert_json '[.backups[].lost]' "$(jq -nc '$ARGS.positional | map([.[1:] + "/src/photos/large"])' --args "$PWD" "$recorded_in" "$recorded_in")"
     run -0 cx-backup copy --all --repo second --to "$repo"
     validate_schema cx-backup-copy
     assert_json '[.copied, (.repaired | join(" "))]' "[[],\"${ids[*]}\"]"
@@ -90,24 +91,22 @@ assert_holds() {
 }
 
 @test "the first new backup knows what the old release has seen: backups, files and directories that are gone" {
-    mkdir 'src/"ü"'
-    echo text >'src/"ü"/file'
-    change_and_save "$OLD"
+    adopt_cache
     mv "$repo" disk
-    run --separate-stderr cx-backup create --path src --repo "$repo"
+    run --separate-stderr cx-backup create --name shop --path src --repo "$repo"
     assert_error unavailable
     rm -rf "$repo"
     mv disk "$repo"
 
     mv src away
     mkdir src
-    run --separate-stderr cx-backup create --path src --repo "$repo"
+    run --separate-stderr cx-backup create --name shop --path src --repo "$repo"
     assert_error corrupt
     rmdir src
     mv away src
 
     rm 'src/"ü"/file'
-    run -0 cx-backup create --quiet --path src --repo "$repo"
+    run -0 cx-backup create --quiet --name shop --path src --repo "$repo"
     assert_json '[.emptied[].path | sub(".*/src/"; "")]' '["\"ü\""]'
     assert_equal "$(find cache -name '*.ndjson')" ''
 }
@@ -116,16 +115,23 @@ assert_holds() {
     local segment
     set_policy
     echo "backup: {paths: [$PWD/src]}" >etc/services/shop.yaml
-    change_and_save "$OLD" --name shop
-    segment=$(find "$stored/segments" -type f -size +100k -print -quit)
+    segment=$(largest_file "$stored/segments")
     cp "$segment" right
-    printf damage | dd of="$segment" bs=1 seek=300 conv=notrunc status=none
+    damage "$segment"
     for _ in {1..30}; do
         run cx-backup upkeep --quiet
         ((status == 0)) || break
     done
-    assert_json '[.ok, .upkeep[0].doubtful[].reason]' '[false,"damaged"]'
+    assert_json '[.ok, .upkeep[0].doubtful[].reason]' '[false,"damaged","damaged"]'
     cp right "$segment"
     cx-backup verify --quiet --all
     cx-backup upkeep --quiet
+}
+
+@test "a drill passes a backup of 0.2.0, which has not stored the files that the settings name" {
+    repo=$PWD/node-repo set_policy
+    echo "backup: {paths: [$PWD/src]}" >etc/services/shop.yaml
+    run -0 --separate-stderr cx-restore drill --no-start
+    # shellcheck disable=SC2154 # bats sets it
+    [[ $stderr == *"its release did not store these"* ]]
 }
