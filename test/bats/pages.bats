@@ -5,12 +5,11 @@
 load common
 load pages
 
-# Pages that are read on servers, and the test that runs their commands. test/journeys/guides.bats types the guides.
+# Pages that are read on servers, and the test that runs their commands. The guides have a check of each block: guide-blocks.bats.
 declare -gA run_elsewhere=(
     ["README.md"]=test/journeys/readme.bats
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
-    ["doc/moving.md"]=test/journeys/move.bats
     ["doc/reference/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats
@@ -110,7 +109,7 @@ takes_commands() {
 @test "every page with commands is run by a test" {
     local page guides
     cd "$CX_ROOT"
-    guides=$(sed -n 's,^ *begin_guide \(.*\), doc/\1.md ,p' test/journeys/guides.bats)
+    guides=$(sed -nE '/^## Guides/,/^## /s,^\| *\[[^]]*\]\(([^)#]*\.md).*, doc/\1 ,p' doc/README.md)
     for page in README.md doc/*.md doc/*/*.md; do
         ! grep -nE '^ *```(bash|shell|console)' "$page" || fail "$page: \`\`\`sh is what the tests run"
         grep -qE '^ *```sh' "$page" || continue
