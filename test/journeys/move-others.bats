@@ -18,14 +18,16 @@ setup() {
     : >"$HOOKED/received"
 }
 
-# move_with_orders [OPTION…]
+# move_with_orders [OPTION…]: they come before the first command, and all through the other two.
 move_with_orders() {
-    start_orders
+    place_order 10.0.0.1
     as_admin "$move_command $*" </dev/null >"$BATS_FILE_TMPDIR/preparation" || fail "$(tail -n 2 "$BATS_FILE_TMPDIR/preparation")"
     output="$(tail -n 1 "$BATS_FILE_TMPDIR/preparation")" assert_json '.trial.status != "not tried"' true
     on node-1 rm -r /srv/orders/drafts/of-may
+    start_orders
     move_through_pipe
     await_order 10.0.0.2
+    stop_daemon orders
     on node-2 test -e /srv/orders/drafts/kept -a ! -e /srv/orders/drafts/of-may
     assert_stopped node-1
 }
@@ -175,6 +177,7 @@ are_all_alive() {
     assert_all_orders node-2
     wait_until 60 are_all_alive 10.0.0.{2,3,4}
     run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
+    power_off node-1
 
     new_bare_machine node-5 ops
     install_cx node-5

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# Each command of a move is killed at each step, and meets a storage that fails. In the end one server serves, with all orders.
+# Each command of a move is killed, and meets a storage that fails. In the end one server serves, with all orders.
+# A kill comes late, so that the next run repeats many steps. test/bats/move-steps.bats kills at each step, without systemd and apt.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
 # bats file_tags=long
 
@@ -15,33 +16,29 @@ setup_file() {
     take_new_host
 }
 
-setup() {
-    start_client
-}
-
 hand_over() {
     as_ops 'sudo caxton move --hand-over --yes' </dev/null | jq -ers 'last.code' >"$BATS_FILE_TMPDIR/code"
 }
 
-@test "move: the first command goes on after each kill, and after a failure of the storage" {
+@test "move: the first command goes on after a failure of the storage, and after kills in the steps that change the system" {
     local step
     as_admin "$move_command" </dev/null | break_storage_at make_accounts || true
     run ! on node-2 test -e /srv/orders
     mend_storage
-    for step in save_preparation keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts restore_login \
-        set_up_firewall fetch_images fetch_service_files meet_needs try_services try_dumps; do
+    for step in make_accounts hold_units put_files_back restore_login try_services; do
         kill_at "$step" node-2 "$move_command"
     done
 
     as_admin "$move_command" </dev/null
 
     assert_stopped node-2
-    await_order 10.0.0.1
+    place_order 10.0.0.1
 }
 
 @test "move: a hand-over whose dump or last backup fails starts everything again" {
     local step
     on node-1 bash -c 'echo "listen_addresses = '\''*'\''" >>/etc/postgresql/17/main/postgresql.conf; systemctl restart postgresql'
+    start_client
     for step in stop_writers stop_databases; do
         as_ops 'sudo caxton move --hand-over --yes' </dev/null | break_storage_at "$step" >"$BATS_TEST_TMPDIR/records"
         output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
@@ -53,20 +50,16 @@ hand_over() {
     assert_all_orders node-1
 }
 
-@test "move: a hand-over goes on after each kill, and an --undo after each kill and a failure of the storage" {
-    local step
-    for step in note_hand_over stop_timers drain_services stop_writers save_databases stop_databases save_files seal_hand_over; do
-        kill_at "$step" node-1 "caxton move --hand-over --yes"
-    done
+@test "move: a hand-over goes on after a kill, and an --undo after a failure of the storage and a kill" {
+    start_client
+    kill_at save_files node-1 "caxton move --hand-over --yes"
     hand_over
     assert_stopped node-1
     as_ops 'sudo caxton move --undo --yes' </dev/null | break_storage_at void_code || true
     run -69 as_ops 'sudo caxton move --undo --yes' </dev/null
     assert_stopped node-1
     mend_storage
-    for step in void_code start_again; do
-        kill_at "$step" node-1 "caxton move --undo --yes"
-    done
+    kill_at start_again node-1 "caxton move --undo --yes"
 
     as_ops 'sudo caxton move --undo --yes' </dev/null
 
@@ -76,6 +69,7 @@ hand_over() {
 }
 
 @test "move: a --finish that fails before its claim has served nobody, and can be taken back" {
+    start_client
     hand_over
     as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null | break_storage_at load_databases >"$BATS_TEST_TMPDIR/records"
     output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
@@ -89,23 +83,18 @@ hand_over() {
     assert_all_orders node-1
 }
 
-@test "move: with a new code, --finish goes on after each kill, and the new server has all orders" {
-    local step finish
-    await_order 10.0.0.1
+@test "move: with a new code, --finish goes on after a kill on each side of its claim, and the new server has all orders" {
+    local finish
+    start_orders
     hand_over
     finish="sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")"
-    for step in pin_backups write_config keep_facts make_accounts take_name hold_units install_packages put_files_back restore_mounts \
-        restore_login set_up_firewall fetch_images fetch_service_files await_node load_databases watch_way_back claim_name restore_all_services \
-        start_host_units restore_ca revoke_lost_node find_lost_owners certify_node make_owner join_group trust_ca restore_files \
-        restore_data serve_ca record_backup_key forget_lost_nodes start_node join_members mark_other_hosts adopt_settings notify_hosts \
-        renew_majority take_settings replace_storage_key compare_with_lost_host release_work make_backup_keys set_up_timers \
-        verify_cluster_health revoke_lost_owners start_backups end_silence; do
-        kill_at "$step" node-2 "$finish"
-    done
+    kill_at claim_name node-2 "$finish"
+    kill_at start_host_units node-2 "$finish"
 
     as_admin "$finish" </dev/null
 
     await_order 10.0.0.2
+    stop_daemon orders
     assert_all_orders node-2
     assert_stopped node-1
     run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
@@ -123,17 +112,13 @@ hand_over() {
     assert_stopped node-1
 }
 
-@test "move: --take-back goes on after each kill, and the old server has all orders from before the hand-over" {
-    local step
-    for step in note_way_back take_in_revocations revoke_new_node certify_again store_way_back serve_again renew_owner outrank_settings \
-        resume_backups; do
-        kill_at "$step" node-1 "env -C /home/ops SUDO_USER=ops ${take_back#sudo } --yes"
-    done
+@test "move: --take-back goes on after a kill, and the old server has all orders from before the hand-over" {
+    kill_at serve_again node-1 "env -C /home/ops SUDO_USER=ops ${take_back#sudo } --yes"
 
     run -0 --separate-stderr as_ops "$(block doc/moving.md "Go back" 2) --passphrase-file passphrase --yes" </dev/null
 
     validate_result "${lines[-1]}"
-    await_order 10.0.0.1
+    place_order 10.0.0.1
     grep -F 10.0.0.1 "$book" >"$book.old"
     book=$book.old assert_all_orders node-1
     as_ops 'caxton config start-epoch' </dev/null >&2 # it takes an owner
@@ -141,6 +126,7 @@ hand_over() {
 
 @test "move: the new server stops for good when it boots after the way back, pages once, and gives its data away" {
     : >"$HOOKED/received"
+    start_client 10.0.0.2
     power_on node-2
     wait_until 120 on node-2 test ! -e /etc/systemd/system/cx-way-back.service
     assert_stopped node-2
@@ -157,7 +143,7 @@ hand_over() {
 
 @test "move: after the way back, a recovery brings the old server's data, and the new one's backups stay" {
     local count='sudo caxton backup prune --all-names --dry-run --keep-last 1 | jq "[.kept[] | select(.reason == \"taken_back\")] | length"'
-    await_order 10.0.0.1
+    place_order 10.0.0.1
     grep -F 10.0.0.1 "$book" >"$book.old"
     as_ops 'sudo caxton backup now && sudo caxton backup drill && sudo caxton backup status' </dev/null >&2
     as_admin 'sudo cx-backup create --no-services --repo "$(sudo cx-config policy backup | jq -r .backup.destinations[0].dest)"' </dev/null >&2

@@ -119,6 +119,13 @@ start_orders() {
     await_order 10.0.0.1
 }
 
+# place_order ADDRESS: runs the client only until that server has taken one. A client that runs for minutes costs as much CPU time as a move.
+place_order() {
+    start_client "$1"
+    await_order "$1"
+    stop_daemon orders
+}
+
 has_order_since() { # LINES PATTERN
     tail -n "+$(($1 + 1))" "$book" | grep -F "$2"
 }

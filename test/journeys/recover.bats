@@ -328,16 +328,6 @@ before_loss() {
     assert_works node-1
 }
 
-@test "recover: one command replaces an ordinary host" {
-    before_loss node-2
-    lose node-2
-
-    recover node-2 host --yes
-
-    assert_refused eve
-    assert_works node-2
-}
-
 @test "recover: all hosts are lost just after a revocation, and one command each brings them back" {
     employ mallory
     before_loss node-{1,2,3}

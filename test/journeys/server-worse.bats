@@ -69,22 +69,25 @@ has_begun() { # STEP
     grep -F "\"step\":\"$1\"" "$BATS_FILE_TMPDIR/killed" || ! kill -0 "$recovery"
 }
 
-@test "server: killed at each step, and with a reboot in between, the recovery ends the same" {
-    local step recovery
+# kill_recovery_when COMMAND…: begins one, and kills all its processes as soon as COMMAND succeeds.
+kill_recovery_when() {
+    local recovery
+    as_admin "exec setsid --wait $recover_command --yes" >"$BATS_FILE_TMPDIR/killed" </dev/null 3>&- &
+    recovery=$!
+    wait_until 900 "$@"
+    on node-2 bash -c 'pkill -KILL --uid 0 --cgroup "$(sed -n "s/^0:://p" "/proc/$(pgrep -of scripts/recover)/cgroup")"'
+    wait "$recovery" || true
+}
+
+# test/bats/recover.bats kills a recovery at each step that needs neither systemd nor apt.
+@test "server: killed inside dpkg, and cut off from power before its units start, the recovery ends the same" {
     begin_with usual
-    for step in keep_facts make_accounts start_node hold_units install_packages put_files_back restore_login set_up_firewall restore_all_services \
-        start_host_units compare_with_lost_host; do
-        as_admin "exec setsid --wait $recover_command --yes" >"$BATS_FILE_TMPDIR/killed" </dev/null 3>&- &
-        recovery=$!
-        wait_until 600 has_begun "$step"
-        [[ $step != install_packages ]] || wait_until 600 on node-2 grep -rq '^Setting up' /var/lib/lost-host --include packages.log
-        on node-2 bash -c 'pkill -KILL --uid 0 --cgroup "$(sed -n "s/^0:://p" "/proc/$(pgrep -of scripts/recover)/cgroup")"'
-        wait "$recovery" || true
-        [[ $step == set_up_firewall ]] || continue
-        power_off node-2
-        power_on node-2
-        run ! is_anything_running
-    done
+    kill_recovery_when on node-2 grep -rq '^Setting up' /var/lib/lost-host --include packages.log
+    kill_recovery_when has_begun set_up_firewall
+    power_off node-2
+    power_on node-2
+    run ! is_anything_running
+
     recover 0 --yes
     assert_server_is_back
     assert_equal "$(on node-2 socat - TCP:127.0.0.1:3001 </dev/null)" deployed
