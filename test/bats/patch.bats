@@ -288,15 +288,16 @@ newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
     assert_equal "$(package_state shop), $(apt-mark showhold), $(apt-mark showauto), $(newest_run)" "1 installed, shop, shop, $id ok"
 }
 
-@test "a rollback of release 0.6.0 that was killed with -9 is resumed as a rollback" {
-    local tree
-    need_history 66d3e40b
-    tree=$("$CX_ROOT/test/compat/build-release" 66d3e40 all)
+@test "a rollback that was killed with -9 is resumed as a rollback, also from a journal of 0.6.0, which names no direction" {
+    local run
     update_shop
     echo "kill -9 \$(cut -d ' ' -f 1 \"\$(ls -d '$(cx-runs journal place --raw)'/patch/*/pid | tail -n 1)\")" >"$apt/script"
-    run ! env CX_BUILD="$tree/build" "$tree/libexec/patch" --rollback
+    run ! caxton maintenance patch --rollback
     rm "$apt/script"
-    assert_equal "$(apt-mark showhold)" ""
+    run=$(find "$(cx-runs journal place --raw)/patch" -name run.json | sort | tail -n 1)
+    jq -ce 'select(.to == "earlier") | del(.to)' "$run" >"$apt/run.json"
+    cp "$apt/run.json" "$run"
+    apt-mark unhold shop
 
     caxton maintenance patch --resume
 
