@@ -12,10 +12,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-import hints
+import mentions
 
 # The words with which a sentence goes on after its command.
-PROSE = hints.PROSE | set("accepts keeps lists names prints shows tries".split())
+PROSE = mentions.PROSE | set("accepts keeps lists names prints shows tries".split())
 PLACEHOLDERS = (
     (r"(service-down|service log|services) (\$\S+|X|SERVICE|SITE|NAME)", r"\1 shop"),
     (r"(trace|messages retry) ID", r"\1 first-2"),
@@ -41,9 +41,9 @@ def commands_of(path):
         incident = json.loads(path.read_text())
         texts = incident["unresolved"] + incident["follow_up"]
     else:
-        texts = hints.texts_of(path)
+        texts = mentions.texts_of(path)
     for text in texts:
-        for program, rest in hints.MENTION.findall(text):
+        for program, rest in mentions.MENTION.findall(text):
             words = re.split(r"[.:?](?: |$)", rest)[0].split()
             line = " ".join(itertools.takewhile(lambda word: word not in PROSE, words))
             for placeholder, value in PLACEHOLDERS:
