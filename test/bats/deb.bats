@@ -5,16 +5,20 @@
 
 load common
 
+# make_package: under the lock of test/journeys/package, which builds in the same place. That one is not compressed, which lintian refuses.
+make_package() {
+    mkdir -p "$CX_ROOT/build/journeys"
+    {
+        flock 9
+        DPKG_DEB_COMPRESSOR_LEVEL=0 make -s -C "$CX_ROOT" deb 9>&- && cp "$CX_ROOT"/build/cx_*.deb "$PACKAGE"
+    } 9>"$CX_ROOT/build/journeys/cx.deb.lock"
+}
+
 setup_file() {
     need lintian dh mandoc systemd-analyze yamllint ansible-lint ansible-playbook
     flock "$CX_BUILD" make -s -C "$CX_ROOT" manual >&2 # own-runbooks.bats needs it, too
-    # The usual level of xz takes a third of the time of this build.
-    DPKG_DEB_COMPRESSOR_LEVEL=0 make -s -C "$CX_ROOT" deb >"$BATS_FILE_TMPDIR/deb.log" 2>&1 || {
-        cat "$BATS_FILE_TMPDIR/deb.log"
-        return 1
-    }
-    export PACKAGE
-    PACKAGE=$(echo "$CX_ROOT"/build/cx_*.deb)
+    export PACKAGE=$BATS_FILE_TMPDIR/cx.deb
+    make_package >"$BATS_FILE_TMPDIR/deb.log" 2>&1 || fail "$(<"$BATS_FILE_TMPDIR/deb.log")"
     export TREE=$BATS_FILE_TMPDIR/root
     dpkg-deb -x "$PACKAGE" "$TREE"
     [[ -e $TREE/lib ]] || ln -s usr/lib "$TREE/lib" # Debian 13

@@ -3,40 +3,6 @@
 # the test, whatever happens: see `network`.
 # shellcheck shell=bash
 
-# make_disk FOLDER [PACKAGE…]: a minimal Debian ($CX_DEBIAN, else trixie) with these packages in addition.
-make_disk() {
-    local folder=$1 log=$BATS_FILE_TMPDIR/debootstrap.log
-    shift
-    debootstrap --variant=minbase ${1:+--include="$(IFS=, && echo "$*")"} "${CX_DEBIAN:-trixie}" "$folder" \
-        "${CX_DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$log" 2>&1 || fail "$(tail -n 20 "$log")"
-}
-
-# in_disk FOLDER CMD…: runs CMD there before the machine starts, with the network of this machine.
-in_disk() {
-    # shellcheck disable=SC2016 # expanded there
-    unshare --mount --propagation private bash -c '
-        mount -t proc proc "$1/proc" && mount --rbind /dev "$1/dev" &&
-            exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive chroot "$@"' bash "$@"
-}
-
-# make_host_disk FOLDER: a Debian that can boot, with build/cx_*.deb in /root/new. The machines reach no mirror, so what that
-# package, PostgreSQL, nginx and Redis need is downloaded. $CX_DEBIAN_DISK names a folder that keeps the disk for the next run.
-make_host_disk() {
-    local disk=$1 kept=${CX_DEBIAN_DISK-} log=$BATS_FILE_TMPDIR/apt.log
-    if [[ -d $kept ]]; then
-        cp -a "$kept" "$disk"
-    else
-        make_disk "$disk" systemd-sysv sudo iproute2 ca-certificates procps
-    fi
-    rm -rf "$disk/root/new"
-    install -D -t "$disk/root/new" "$CX_ROOT"/build/cx_*.deb
-    in_disk "$disk" bash -c 'apt-get update -qq &&
-        apt-get install -qq -y --download-only /root/new/cx_*.deb postgresql nginx redis-server' >"$log" 2>&1 ||
-        fail "$(tail -n 20 "$log")"
-    echo force-unsafe-io >"$disk/etc/dpkg/dpkg.cfg.d/fast" # it need not survive a power cut
-    [[ -z $kept || -d $kept ]] || { cp -a "$disk" "$kept.$$" && mv -T "$kept.$$" "$kept"; }
-}
-
 # start_network: sets MACHINES, the folder for the machines' disks. In setup_file.
 start_network() {
     export MACHINES=$BATS_FILE_TMPDIR/machines

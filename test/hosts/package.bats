@@ -7,12 +7,13 @@ load ../bats/common
 setup_file() {
     need debootstrap dpkg-deb nsenter unshare
     ((EUID == 0)) || fail "a chroot needs root"
-    make -s -C "$CX_ROOT" deb >"$BATS_FILE_TMPDIR/deb.log" 2>&1 || fail "$(<"$BATS_FILE_TMPDIR/deb.log")"
+    local package
+    package=$("$CX_ROOT/test/journeys/package" 2>"$BATS_FILE_TMPDIR/deb.log") || fail "$(<"$BATS_FILE_TMPDIR/deb.log")"
     export ROOT=$BATS_FILE_TMPDIR/root ADDRESS
     ADDRESS=$(free_loopback)
     debootstrap --variant=minbase "${CX_DEBIAN:-bookworm}" "$ROOT" "${CX_DEBIAN_MIRROR:-http://deb.debian.org/debian}" \
         >"$BATS_FILE_TMPDIR/debootstrap.log" 2>&1 || fail "$(tail -n 20 "$BATS_FILE_TMPDIR/debootstrap.log")"
-    cp "$CX_ROOT"/build/cx_*.deb "$ROOT/new.deb"
+    cp "$package" "$ROOT/new.deb"
     older_package "$ROOT/new.deb" "$ROOT/old.deb"
 }
 
