@@ -292,6 +292,17 @@ noting() {
     assert_line --partial "computed doc/a.md doc/b.md test/"
 }
 
+@test "a test that reads other tests depends on them" {
+    write_tests journeys/far '@test "far" { true; }'
+    write_tests bats/by-pattern 'cat "$CX_ROOT"/test/journeys/*.bats'
+    write_tests bats/by-list '"$CX_ROOT/scripts/shell-files"'
+
+    run -0 scripts/test-inputs --explain <<<$'pattern test/bats/by-pattern.bats\nlist test/bats/by-list.bats'
+
+    assert_line --regexp '^pattern .* test/journeys/far.bats'
+    assert_line --regexp '^list .* test/journeys/far.bats'
+}
+
 @test "jq -e fails on no input, with every version of jq, and is otherwise unchanged" {
     write_tests bats/jq '@test "jq" {' 'run -4 jq -e . </dev/null' 'run -1 jq -ne false' 'run -0 jq -n empty' \
         '[[ $(jq -ner "\"a.1\"" | od -An -c | xargs) == "a . 1 n" ]]' '}'
