@@ -72,11 +72,17 @@ list_work() {
     done
 }
 
+# stamp_sources: prints a number that changes when a source is written, added or removed.
+stamp_sources() {
+    { scripts/sources | xargs -d '\n' stat -c '%n %.9Z' 2>/dev/null || true; } | cksum
+}
+
 # plan_release_check FILE: writes the plan of $part there. A pass counts only where the same tests are skipped, on the same systems.
 plan_release_check() {
     local setting
     setting=$(cksum <<<"$EUID ${CI-} ${CX_DEBIAN-} ${CX_TEST_STORE-}")
-    export CX_TEST_PLAN=$1
+    CX_TEST_STAMP=$(stamp_sources)
+    export CX_TEST_PLAN=$1 CX_TEST_STAMP
     mkdir -p "$logs"
     list_work | scripts/test-part "$part" | scripts/test-inputs | sed "s/\$/-${setting%% *}/" >"$CX_TEST_PLAN"
 }
@@ -99,10 +105,17 @@ recall() {
     has_passed "$1" && cp "$(find_pass "$1")" "$2"
 }
 
-# remember WORK LOG: keeps the log in place of an earlier pass, unless it has a failure.
+# has_planned_inputs WORK: false if one of its inputs was edited after the plan was made. The stamp only saves a second.
+has_planned_inputs() {
+    local sum
+    if [[ $(stamp_sources) == "$CX_TEST_STAMP" ]]; then return 0; fi
+    sum=$(scripts/test-inputs <<<"work ${paths_of[$1]-$1}") && [[ $(find_pass "$1") == */"${sum#* }"-* ]]
+}
+
+# remember WORK LOG: keeps the log in place of an earlier pass, unless it has a failure, or is of other inputs than the planned ones.
 remember() {
     local kept
-    kept=$(find_pass "$1") && ! grep -q '^not ok' "$2" || return 0
+    kept=$(find_pass "$1") && ! grep -q '^not ok' "$2" && has_planned_inputs "$1" || return 0
     rm -rf "${kept%/*}"
     install -D -m 644 "$2" "$kept.new"
     mv "$kept.new" "$kept"

@@ -257,6 +257,18 @@ noting() {
     assert_runs "late tool typing" release
 }
 
+@test "a release check keeps no pass of a test whose inputs were edited while it ran" {
+    make_other_stages_pass
+    mkdir doc
+    echo faulty >doc/typed.md
+    write_tests journeys/typing '@test "typing" { echo fixed >doc/typed.md; touch ../edited; }'
+    write_tests journeys/other '@test "other" { wait_until 60 test -e ../edited; }'
+    run -0 apart scripts/test release
+    echo faulty >doc/typed.md
+
+    assert_equal "$(apart scripts/test --list release --part 1/1 2>/dev/null | xargs)" journeys/typing
+}
+
 @test "the parts of a release check have each file once, and even shares of the recorded time" {
     local name
     make_other_stages_pass
