@@ -59,10 +59,7 @@ static void add_commands(const char *node_id, const json_t *messages, cx_buffer 
                    ". See why: `caxton messages list --state failed %s` Try again: `caxton "
                    "messages retry --failed %s`",
                    selection, selection);
-    if (json_is_true(json_object_get(messages, "can_cancel")))
-        cx_buffer_addf(text, " Give up: `caxton messages cancel --failed %s`", selection);
-    else
-        cx_buffer_add_text(text, " They can't be cancelled before the upgrade is complete.");
+    cx_buffer_addf(text, " Give up: `caxton messages cancel --failed %s`", selection);
     if (cx_json_int_or_zero(messages, "failed") > AT_A_TIME)
         cx_buffer_addf(text, " Each run takes %d.", AT_A_TIME);
 }
