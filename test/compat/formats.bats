@@ -86,7 +86,8 @@ adopt_cache() {
     assert_json '[.backups[].lost]' "$(jq -nc '$ARGS.positional | map([.[1:] + "/src/photos/large"])' --args "$PWD" "$recorded_in" "$recorded_in")"
     run -0 cx-backup copy --all --repo second --to "$repo"
     validate_schema cx-backup-copy
-    assert_json '[.copied, (.repaired | join(" "))]' "[[],\"${ids[*]}\"]"
+    # The two old backups share the segment, so the repair of the first one mends both.
+    assert_json '[.copied, .repaired]' "[[],[\"${ids[0]}\",\"${ids[2]}\"]]"
     assert_holds "$repo" "${ids[@]}"
 }
 
