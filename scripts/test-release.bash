@@ -80,7 +80,7 @@ stamp_sources() {
 # plan_release_check FILE: writes the plan of $part there. A pass counts only where the same tests are skipped, on the same systems.
 plan_release_check() {
     local setting
-    setting=$(cksum <<<"$EUID ${CI-} ${CX_DEBIAN-} ${CX_TEST_STORE-}")
+    setting=$(cksum <<<"$EUID ${CI-} ${CX_DEBIAN-} ${CX_TEST_STORE-} ${CX_IMAGE-} ${CX_SERVER-} ${CX_TEST_ROUNDS-}")
     CX_TEST_STAMP=$(stamp_sources)
     export CX_TEST_PLAN=$1 CX_TEST_STAMP
     mkdir -p "$logs"
