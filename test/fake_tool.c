@@ -254,7 +254,8 @@ static void exit_drain(void)
 static void run_locked(void)
 {
     double deadline = now_seconds() + atof(option_or("--wait", "0s"));
-    int lock = open(path_of("lock"), O_RDWR | O_CREAT, 0600);
+    const bool is_of_host = strncmp(find_word("run")[1], "cx-host.", strlen("cx-host.")) == 0;
+    int lock = open(path_of(is_of_host ? "host-lock" : "lock"), O_RDWR | O_CREAT, 0600);
     char **command = find_word("--") + 1;
     char holder[256] = "";
 

@@ -203,7 +203,7 @@ everything() {
     local version
     deploy_counters
     everything >"$BATS_TEST_TMPDIR/before"
-    for version in 2.0.0 "${OLD%%.*}.9.0" 0.0.0 "$OLD-rc1"; do
+    for version in 2.0.0 "${OLD%%.*}.99.0" 0.0.0 "$OLD-rc1"; do
         run --separate-stderr rolling-upgrade --to "$version" "${quick[@]}"
         assert_error invalid
     done
