@@ -240,6 +240,8 @@ setup_file() {
 
 # bats test_tags=long
 @test "guides: ansible, for a cluster that was made by hand" {
+    local name
+    for name in node-{1,2}; do as_user "$name" 'sudo caxton backup now' >&2; done # the play's drill asks for the files of the later guides
     begin_controller
     start_sshd node-{1,2,3}
     control "$(block doc/ansible.md "The first run" 2 | sed 's/web-/node-/; /rest_of_host/d; /^END/q')"
