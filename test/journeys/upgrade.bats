@@ -175,7 +175,7 @@ is_in_state() { # NAME MESSAGE STATE
         on "$from" cx-queue send --to "pinned-$to" --id "later-$to" --delay 5s >&2
         as_user "$from" 'sudo caxton jobs start report' >&2
         wait_until 60 knows_report_of "node-$to" "$from"
-        wait_until 60 is_in_state "$from" "later-$to" 'done'
+        wait_until 60 is_in_state "node-$to" "later-$to" 'done'
         run -0 --separate-stderr on "node-$to" cx-queue messages show "later-$to" --json
         assert_json '.due_at > .accepted_at and .due_at <= .done_at' true
     done
