@@ -105,7 +105,7 @@ copy_ends_as() {
 # copy_from_last_release NAME: of a runbook, as ./copy.
 copy_from_last_release() {
     need_release last
-    git -C "$CX_ROOT" show "$(release_commit last):runbooks/$1" | install /dev/stdin copy
+    git -C "$CX_ROOT" show "$(release_commit last):runbooks/$1" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin copy
 }
 
 @test "a runbook that was copied from the last release works" {
