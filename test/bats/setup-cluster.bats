@@ -90,7 +90,7 @@ refused() {
 
 # bats test_tags=long
 @test "setup: a search for services that is not complete is a problem" {
-    sed -i 's|"problems": \[\]|"problems": ["a project is broken", "the search took too long"], "unfinished": ["the search took too long"]|' remote
+    sed -i 's|"problems": \[\], "unfinished": \[\]|"problems": ["a project is broken", "the search took too long"], "unfinished": ["the search took too long"]|' remote
     set_up --dry-run
     assert_failure 1
     assert_json '.problems | map(select(test("project|search")))' '["node-1: the search took too long"]'

@@ -317,19 +317,19 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
 }
 
 @test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release only if that reads its data" {
-    local queues=$MACHINES/node-6/var/lib/caxton/queues.db schema
+    local queues=/var/lib/caxton/queues.db schema
     on node-6 install -D -m 644 /dev/stdin /run/systemd/system/cx-node.service.d/slow.conf <<<$'[Service]\nExecStartPre=sleep 35'
 
     follow node-6 doc/upgrading.md "Upgrade" 2 's/--package .*/--package both --canary-duration 1s --timeout 10m/' >&2
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
     on node-6 rm /run/systemd/system/cx-node.service.d/slow.conf
 
-    schema=$(sqlite3 "$queues" 'PRAGMA user_version')
-    sqlite3 "$queues" 'PRAGMA user_version = 99'
+    schema=$(on node-6 runuser -u caxton -- sqlite3 "$queues" 'PRAGMA user_version')
+    on node-6 runuser -u caxton -- sqlite3 "$queues" 'PRAGMA user_version = 99'
     at=node-6 run -1 --separate-stderr upgrade --rollback
     assert_regex "$stderr" "can't be rolled back.*queues.db has schema 99"
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
-    sqlite3 "$queues" "PRAGMA user_version = $schema"
+    on node-6 runuser -u caxton -- sqlite3 "$queues" "PRAGMA user_version = $schema"
 
     at=node-6 run -0 upgrade --rollback
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$OLD active"
