@@ -48,7 +48,7 @@ int64_t cx_service_paused_since(const cx_config *config, const char *service);
 /* Appends the services that have such a note, by plan or not. */
 void cx_services_list_paused(const cx_config *config, cx_list *names);
 
-/* ---- a restore that stops the users of its data (tools/restore/outage.h) */
+/* ---- a restore that stops the users of its data (tools/restore/services/outage.h) */
 
 #define CX_RESTORE_NOTE "cx-restore.unfinished.json"
 

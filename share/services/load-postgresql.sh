@@ -6,7 +6,7 @@
 # the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections; with
 # CX_DISCARD_OLD=1 all such databases are dropped, with `own` those of this load. Databases and roles that the dump does not have stay as they are.
 #
-# With CX_STEP it takes one of the steps of tools/restore/database_steps.h. The side name is closed, so that no backup saves it.
+# With CX_STEP it takes one of the steps of tools/restore/services/database_steps.h. The side name is closed, so that no backup saves it.
 set -eu
 
 here=$(dirname "$(readlink -f "$0")")

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "restore/fate.h"
+#include "restore/recover/fate.h"
 
 #define NONE    RESTORE_FATE_NONE
 #define BACK    RESTORE_FATE_BACK

@@ -1,5 +1,6 @@
 /* cx-restore: brings back what cx-backup made. */
-#include "old.h"
+#include "restore/commands/commands.h"
+#include "restore/drill/drill.h"
 
 int main(int argc, char **argv)
 {

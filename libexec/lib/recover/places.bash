@@ -1,5 +1,5 @@
 # recover/places.bash: where the files of a lost host go; sourced by recover/host.bash. cx-restore decides about each path
-# (tools/restore/fate.c). This file tells it what it can't know, and above all which disks are there.
+# (tools/restore/recover/fate.c). This file tells it what it can't know, and above all which disks are there.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
@@ -100,7 +100,7 @@ has_live_database() {
     add_note "$1: its database is on a disk that has data already, so no dump was loaded."
 }
 
-# ---- plans for cx-restore: see tools/restore/recovery.c
+# ---- plans for cx-restore: see tools/restore/recover/recovery.c
 
 # write_plan FILTER [OPTION…]: writes $scratch/fates.json. FILTER makes its own part; it has $disks, and those that are $unready.
 write_plan() {

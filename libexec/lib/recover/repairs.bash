@@ -1,5 +1,5 @@
 # recover/repairs.bash: what people have changed on the new host of a move; sourced by recover/host.bash. cx-restore lets such repairs
-# stay (tools/restore/repairs.h). These files are in $kept:
+# stay (tools/restore/recover/repairs.h). These files are in $kept:
 #
 #   repairs/SUBJECT        the repairs that the last restore of a disk or a service has found
 #   changed-on-both/       this host's versions of the files that the old host has changed, too, and their `list`

@@ -286,7 +286,7 @@ do_load() {
     fi
     if [[ -z $project && -n $unit ]]; then container=$service switch_container start; fi # only then does the container exist
     IFS= read -r first || true
-    [[ -z ${CX_STEP-} ]] || first="-- One database: $CX_DATABASE" # see tools/restore/database_steps.h
+    [[ -z ${CX_STEP-} ]] || first="-- One database: $CX_DATABASE" # see tools/restore/services/database_steps.h
     if [[ $first == "-- One database: "* ]]; then
         load_one_database "${first#*: }" "$suffix"
         return

@@ -16,7 +16,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
-#include "restore/apart.h"
+#include "restore/host/apart.h"
 #include "service/service.h"
 
 enum {

@@ -2,7 +2,10 @@
  * directory opens only to the group of the drill's user (apart.h), which no daemon has. */
 #pragma once
 
-#include "restore/restore.h"
+#include "drill_share.h"
+#include "restore/services/services.h"
+
+extern const cx_command restore_drill;
 
 /* Whether the caller can run a command as this user. As another user it would fail for no fault of the backup. */
 bool drill_can_run_as(const char *name);

@@ -11,7 +11,7 @@
 #include "base/namespaces.h"
 #include "base/proc.h"
 #include "drill.h"
-#include "restore/apart.h"
+#include "restore/host/apart.h"
 #include "service/service_command.h"
 
 enum { PROBE_MS = 60000, ERRORS_MAX = 1024 * 1024, STATUS_CANNOT_TRY = 69 };

@@ -8,7 +8,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "drill.h"
-#include "restore/apart.h"
+#include "restore/host/apart.h"
 #include "service/service_command.h"
 
 enum { OUTPUT_MAX = 16 * 1024 };

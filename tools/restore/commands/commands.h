@@ -1,0 +1,6 @@
+/* The commands of cx-restore. */
+#pragma once
+
+#include "cli/cli.h"
+
+extern const cx_command restore_plan, restore_run, restore_verify, restore_old;

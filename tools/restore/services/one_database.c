@@ -1,0 +1,178 @@
+#include "one_database.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "base/proc.h"
+#include "base/time.h"
+#include "config/share.h"
+#include "service/service_command.h"
+#include "services.h"
+
+enum { ERRORS_MAX = 64 * 1024, NAME_BYTES_MAX = 63 };
+
+/* The loaders of cx change only what a dump has. Another command may empty the server first. */
+bool restore_has_known_loader(const json_t *stream)
+{
+    const json_t *words = json_object_get(stream, "load");
+
+    return restore_find_loader(stream) != NULL ||
+           (cx_ends_with(json_string_value(json_array_get(words, 0)) ?: "", "/services/compose") &&
+            strcmp(json_string_value(json_array_get(words, 1)) ?: "", "load") == 0);
+}
+
+static bool has_databases(const json_t *service)
+{
+    const char *name;
+    json_t *stream;
+
+    json_object_foreach (restore_streams_of(service), name, stream)
+        if (restore_has_known_loader(stream))
+            return true;
+    return false;
+}
+
+bool restore_check_database_name(const char *option, const char *name, size_t more_bytes,
+                                 cx_err *err)
+{
+    for (const char *at = name; *at != '\0'; at++)
+        if ((unsigned char)*at < ' ')
+            return cx_fail(err, CX_USAGE, "%s: the name has a control character", option);
+    return (name[0] != '\0' && strlen(name) <= NAME_BYTES_MAX + more_bytes) ||
+           cx_fail(err, CX_USAGE, "%s: the name of a database has 1 to %d bytes", option,
+                   NAME_BYTES_MAX);
+}
+
+bool restore_list_database_services(const cx_config *config, cx_list *names, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    const json_t *service;
+    size_t at;
+
+    if (!cx_services_load(config, &services, err))
+        return false;
+    json_array_foreach (services, at, service)
+        if (has_databases(service))
+            cx_list_add(names, cx_json_text_or_empty(service, "service"));
+    return true;
+}
+
+bool restore_find_database_service(const cx_config *config, char **name, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list services = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    size_t count;
+
+    if (!restore_list_database_services(config, &services, err))
+        return false;
+    for (count = 0; count < services.count; count++)
+        cx_buffer_addf(&names, "%s%s", count > 0 ? ", " : "", services.items[count]);
+    if (count == 0)
+        return cx_fail(err, CX_NOT_FOUND,
+                       "no service of this host has a dump of PostgreSQL, MariaDB or MySQL");
+    if (count > 1)
+        return cx_fail(err, CX_USAGE, "--database needs a --service: one of %.300s",
+                       (const char *)names.data);
+    *name = cx_buffer_take_text(&names);
+    return true;
+}
+
+struct cut {
+    int dump_fd, part_fd;
+    cx_progress progress;
+};
+
+static bool write_part(void *arg, cx_bytes piece, cx_err *err)
+{
+    struct cut *cut = arg;
+
+    cx_progress_follow(&cut->progress, cut->dump_fd, cx_now_ms());
+    return cx_write_all(cut->part_fd, piece, "the dump of the database", err);
+}
+
+/* Replaces the dump by its part. NOT_FOUND: it has no such database. */
+static bool pick_database(const cx_run *run, const restore_job *job, const json_t *stream,
+                          const char *path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *program = cx_share_path("services/pick-database");
+    CX_AUTO(cx_json_free) json_t *picking = json_copy((json_t *)(uintptr_t)stream);
+    CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_fd_close) int dump_fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), part_fd = -1;
+
+    if (dump_fd < 0 || unlink(path) < 0 ||
+        (part_fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
+        return cx_fail_errno(err, "open %s", path);
+    json_object_set_new(picking, "load", json_pack("[s]", program));
+    if (!cx_service_stream_command(job->service, picking, "load", job->config->node_id, &argv, &env,
+                                   err))
+        return false;
+    cx_list_add(&argv, job->database.name);
+    cx_list_add(&argv, job->database.copy_name ?: "");
+
+    struct cut cut = {dump_fd, part_fd,
+                      cx_progress_start(job->progress_kind, "reading the dump", 0, cx_now_ms())};
+    const bool has_run = cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+                                                     .env = (const char *const *)env.items,
+                                                     .folder = "/",
+                                                     .input_fd = dump_fd,
+                                                     .output_max = ERRORS_MAX,
+                                                     .take = write_part,
+                                                     .arg = &cut},
+                                     &result, err);
+
+    cx_progress_erase(&cut.progress);
+    if (!has_run)
+        return false;
+    if (result.status == 0) {
+        restore_remark_notes(run, &result.errors);
+        return true;
+    }
+    cx_fail(err,
+            result.status == EX_NOINPUT ? CX_NOT_FOUND
+            : result.status == EX_USAGE ? CX_USAGE
+                                        : CX_INVALID,
+            "%s", restore_last_words(&result.errors));
+    err->message[strcspn(err->message, "\n")] = '\0';
+    return cx_wrap(err, "%s", restore_name(path));
+}
+
+bool restore_pick_database(const cx_run *run, const restore_job *job, const char *scratch,
+                           cx_err *err)
+{
+    const char *name, *found = NULL;
+    json_t *stream;
+    cx_err lack;
+
+    cx_fail(&lack, CX_NOT_FOUND,
+            "it has no dump that load-postgresql, load-mariadb, load-mysql or compose loads");
+    json_object_foreach (restore_streams_of(job->service), name, stream) {
+        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
+        const bool is_wanted =
+            job->database.stream == NULL || strcmp(job->database.stream, name) == 0;
+
+        if (is_wanted && restore_has_known_loader(stream) && cx_exists(path)) {
+            if (pick_database(run, job, stream, path, err)) {
+                if (found != NULL)
+                    return cx_fail(err, CX_USAGE, "both %s and %s have a database %s", found, name,
+                                   job->database.name) ||
+                           cx_hint(err, "choose one with --stream; nothing was restored");
+                found = name;
+                continue;
+            }
+            if (err->code != CX_NOT_FOUND)
+                return false;
+            lack = *err;
+        }
+        if (!cx_remove_file(path, err))
+            return false;
+    }
+    if (found != NULL)
+        return true;
+    *err = lack;
+    cx_wrap(err, "backup %s", job->backup->manifest->id);
+    return cx_hint(err, "nothing was restored; --at takes an earlier backup");
+}

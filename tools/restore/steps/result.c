@@ -1,0 +1,283 @@
+#include "result.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/io.h"
+#include "base/time.h"
+#include "cli/terminal.h"
+#include "config/settings.h"
+
+enum { OLDER_PART_MS = 24 * 60 * 60 * 1000 };
+
+/* What was replaced, as long as it is there. */
+static const char *previous_of(const restore_place *place)
+{
+    return place->old != NULL && cx_exists(place->old) ? place->old : NULL;
+}
+
+static json_t *withheld_to_json(const restore_job *job)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < job->withheld.count; i++)
+        json_array_append_new(list, json_pack("{s:o, s:o}", "path",
+                                              cx_json_text(job->withheld.items[i].path), "reason",
+                                              cx_json_text(job->withheld.items[i].error.message)));
+    return list;
+}
+
+static void remark_withheld(const cx_run *run, const restore_job *job)
+{
+    for (size_t i = 0; i < job->withheld.count && i < RESTORE_REMARKS_MAX; i++)
+        cx_remark(run, "%.200s has fewer rights than in the backup: %s",
+                  job->withheld.items[i].path, job->withheld.items[i].error.message);
+    if (job->withheld.total > RESTORE_REMARKS_MAX)
+        cx_remark(run, "%zu more have fewer rights: `withheld` in the result names up to %d",
+                  job->withheld.total - RESTORE_REMARKS_MAX, CX_FAULTS_MAX);
+}
+
+size_t restore_count_replaced(const restore_job *job)
+{
+    size_t unchanged = restore_count_unchanged(&job->present);
+
+    for (size_t i = 0; unchanged > 0 && i < job->place_count; i++)
+        unchanged -=
+            job->places[i].is_file && restore_is_unchanged(&job->present, job->places[i].prefix);
+    return job->replaced > unchanged ? job->replaced - unchanged : 0;
+}
+
+void restore_list_replaced(const restore_job *job, cx_list *paths)
+{
+    const cx_content_index *index = &job->backup->index;
+
+    for (size_t i = 0; i < index->count && paths->count < RESTORE_REMARKS_MAX; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+
+        if (entry->kind == CX_TAR_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
+            !restore_wants(job, entry->path) || restore_is_unchanged(&job->present, entry->path))
+            continue;
+
+        CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
+
+        if (cx_exists(path))
+            cx_list_add(paths, path);
+    }
+}
+
+json_t *restore_tell_replaced(const restore_job *job, const cx_list *paths)
+{
+    json_t *replaced = json_array();
+
+    for (size_t i = 0; i < paths->count; i++)
+        if (!restore_is_spared(job, paths->items[i] + 1))
+            json_array_append_new(replaced, cx_json_text(paths->items[i]));
+    return replaced;
+}
+
+json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
+                            bool started, size_t discarded)
+{
+    json_t *restored = json_array();
+    json_t *places = json_array();
+    const char *previous = NULL;
+    const bool is_whole = job->backup->lost == NULL && restore_count_lacks(left_out) == 0;
+
+    for (size_t i = 0; i < job->components.count; i++)
+        json_array_append_new(restored, json_string(job->components.items[i]));
+    for (size_t i = 0; i < job->place_count; i++) {
+        const restore_place *place = &job->places[i];
+
+        if (!place->is_used && !run->dry_run)
+            continue;
+        if (previous_of(place) != NULL) /* the data's is the last */
+            previous = place->old;
+        json_array_append_new(
+            places,
+            json_pack("{s:o, s:o}", "path",
+                      cx_json_text(place->merged_into != NULL ? place->merged_into : place->named),
+                      "previous", cx_json_text(previous_of(place))));
+    }
+    return json_pack(
+        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:I, "
+        "s:I, s:I, s:O, s:I, s:o, s:s, s:o}",
+        "changed", is_whole || json_array_size(places) > 0, "id", job->backup->manifest->id,
+        "node_id", job->backup->manifest->node_id, "created_at",
+        cx_json_time(job->backup->manifest->created_ms), "restored", restored, "places", places,
+        "previous", cx_json_text(previous), "verified",
+        job->damaged.total == 0 && job->backup->lost == NULL, "started", started, "discarded",
+        (json_int_t)discarded, "missing_count", (json_int_t)restore_count_missing(job->backup),
+        "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
+        (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
+        withheld_to_json(job), "replaced_count", (json_int_t)restore_count_replaced(job),
+        "unchanged_count", (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
+        (json_int_t)restore_count_adjusted(&job->present), "fetched_bytes",
+        (json_int_t)job->present.fetched_bytes, "left_out", left_out, "lacking_count",
+        (json_int_t)restore_count_lacks(left_out), "ids", cx_host_view_ids(&job->backup->view),
+        "local_time",
+        cx_time_for_people(job->backup->manifest->created_ms / 1000, (char[CX_TIME_TEXT_SIZE]){0}),
+        "duration_seconds", cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+}
+
+void restore_remark_faults(const cx_run *run, const restore_job *job)
+{
+    for (size_t i = 0; i < job->damaged.count; i++)
+        cx_remark(run, "%.200s was damaged before the backup, and is restored as it was: %s",
+                  job->damaged.items[i].path, job->damaged.items[i].error.message);
+    for (size_t i = 0; i < job->left.count; i++)
+        cx_remark(run, "%.200s could not be copied and is only in the old directory: %s",
+                  job->left.items[i].path, job->left.items[i].error.message);
+    if (job->attributes_lost > 0)
+        cx_remark(run,
+                  "%zu ACLs or extended attributes could not be set: this file system or user "
+                  "can't have them, or their backup is damaged",
+                  job->attributes_lost);
+    remark_withheld(run, job);
+}
+
+/* What no backup is meant to have is many paths with one reason. */
+static void remark_on_purpose(const cx_run *run, const json_t *left_out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    const json_t *item;
+    size_t at, count = 0;
+
+    json_array_foreach (left_out, at, item)
+        if (json_object_get(item, "on_purpose") != NULL && count++ < RESTORE_REMARKS_MAX)
+            cx_buffer_addf(&names, "%s%s", count > 1 ? ", " : "",
+                           cx_json_text_or_empty(item, "name"));
+    if (count > RESTORE_REMARKS_MAX)
+        cx_buffer_addf(&names, " and %zu more", count - RESTORE_REMARKS_MAX);
+    if (count > 0)
+        cx_remark(run, "left out of the backups on purpose: %s", (const char *)names.data);
+}
+
+/* A restore can end well and still not do what the user is after. */
+static void remark_on_path(const cx_run *run, const restore_job *job, const json_t *left_out)
+{
+    const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, job->glob);
+    CX_AUTO(cx_free) char *path = cx_format("/%s", job->glob), *real = realpath(path, NULL);
+
+    if (job->glob[0] == '*' && !job->is_literal)
+        cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
+    if (entry != NULL && entry->kind == CX_TAR_LINK && real != NULL)
+        cx_remark(run, "%s is only a link; for what it leads to, restore %s", path, real);
+    else if (job->present.fetched_bytes == 0 &&
+             restore_count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
+             restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
+             json_object_size(job->added.sizes) + job->added.spared_count == 0)
+        cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "
+                       "for --at with sudo caxton backup find");
+}
+
+/* The result has the time of the newest backup. Another may be far older, such as that of a service whose backups fail. */
+static void remark_older_parts(const cx_run *run, const cx_host_view *view)
+{
+    for (size_t i = 0; i < view->count; i++) {
+        const cx_manifest *part = view->layers[i].manifest;
+
+        if (view->layers[i].has_path &&
+            view->main->manifest->created_ms - part->created_ms > OLDER_PART_MS)
+            cx_remark(run, "a part is older: backup %s has it as of %s", part->id,
+                      cx_time_for_people(part->created_ms / 1000, (char[CX_TIME_TEXT_SIZE]){0}));
+    }
+}
+
+static void remark_restarts(const cx_run *run, const restore_held *held)
+{
+    CX_AUTO(cx_json_free) json_t *restarts = restore_list_restarts(held);
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (restarts, at, item) {
+        const char *command = cx_json_text_or_empty(item, "restart");
+
+        cx_remark(run, "%s keeps the old %s until you %s%s%s", cx_json_text_or_empty(item, "name"),
+                  cx_json_text_or_empty(item, "path"),
+                  json_object_get(item, "mount") != NULL ? "mount it again" : "restart it",
+                  command[0] != '\0' ? ": " : "", command);
+    }
+}
+
+void restore_remark_result(const cx_run *run, const restore_job *job, const json_t *left_out)
+{
+    CX_AUTO(cx_json_free)
+    json_t *overrides = job->target == NULL ? cx_settings_overrides(job->config) : NULL;
+    const json_t *item;
+    size_t at;
+
+    /* A backup from before the host opted in brings its local policies back. */
+    json_array_foreach (overrides, at, item)
+        cx_remark(run, "%s overrides the cluster's settings; remove it to use them",
+                  json_string_value(item));
+    remark_on_purpose(run, left_out);
+    restore_remark_added(run, job);
+    if (job->backup->view.is_of_host && job->glob != NULL && restore_is_in_place(job))
+        remark_on_path(run, job, left_out);
+    remark_older_parts(run, &job->backup->view);
+    if (run->table && !run->is_format_given) /* the terminal's view has the rest */
+        return;
+    for (size_t i = 0; i < job->place_count; i++)
+        if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
+            cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
+    remark_restarts(run, &job->held);
+    json_array_foreach (left_out, at, item) {
+        const char *command = cx_json_text_or_empty(item, "command");
+
+        if (json_object_get(item, "on_purpose") == NULL)
+            cx_remark(run, "not restored: %s %s: %s%s%s", cx_json_text_or_empty(item, "kind"),
+                      cx_json_text_or_empty(item, "name"), cx_json_text_or_empty(item, "reason"),
+                      command[0] != '\0' ? ": " : "", command);
+    }
+}
+
+static bool is_excluded_by(const char *pattern, const char *path)
+{
+    CX_AUTO(cx_free) char *part = cx_strdup(path);
+
+    for (char *end = part + strlen(part); end != NULL; end = strrchr(part, '/')) {
+        *end = '\0';
+        if (cx_exclude_matches(pattern, part, true))
+            return true;
+    }
+    return false;
+}
+
+/* Tells whether a directory on the way to the path is a link. Whoever can change a link must not choose what root restores, so it is
+ * only named. */
+static bool hint_at_real_path(const restore_job *job, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_format("/%s", job->backup->source.glob);
+    CX_AUTO(cx_free) char *folder = restore_parent(path), *real = realpath(folder, NULL);
+
+    if (real == NULL || strcmp(real, folder) == 0)
+        return false;
+
+    CX_AUTO(cx_free) char *target = cx_path_join(real, restore_name(path));
+    CX_AUTO(cx_free) char *command = restore_format_command(job, "--path", target);
+
+    cx_hint(err, "the way there has a link: %s", command);
+    return true;
+}
+
+bool restore_explain_absence(restore_job *job, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *left_out = json_array();
+    const json_t *item;
+    size_t at;
+
+    if (!job->backup->source.lacks_path || !job->backup->view.is_of_host ||
+        hint_at_real_path(job, err))
+        return false;
+    restore_list_left_out_of_host(job, left_out);
+    json_array_foreach (left_out, at, item) {
+        const char *command = cx_json_text_or_empty(item, "command");
+
+        if (!cx_json_has_text(item, "kind", "pattern") ||
+            is_excluded_by(cx_json_text_or_empty(item, "name"), job->backup->source.glob))
+            return cx_hint(err, "%s: %s%s%s", cx_json_text_or_empty(item, "name"),
+                           cx_json_text_or_empty(item, "reason"), command[0] != '\0' ? ": " : "",
+                           command);
+    }
+    return false;
+}
