@@ -48,10 +48,6 @@ int64_t cx_service_paused_since(const cx_config *config, const char *service);
 /* Appends the services that have such a note, by plan or not. */
 void cx_services_list_paused(const cx_config *config, cx_list *names);
 
-/* ---- a restore that stops the users of its data (tools/restore/services/outage.h) */
-
-#define CX_RESTORE_NOTE "cx-restore.unfinished.json"
-
 /* ---- certificates: cx-ca notes each renewal, and `cx-health run-checks` judges the note */
 
 typedef struct cx_service_renewal {

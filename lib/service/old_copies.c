@@ -7,6 +7,8 @@
 #include "service/notes.h"
 #include "service/service.h"
 
+enum { LOCK_MS = 30 * 1000 };
+
 json_t *cx_old_copies_list(const cx_config *config)
 {
     CX_AUTO(cx_json_free) json_t *note = cx_note_read(config, "replaced", ".json");
@@ -22,6 +24,11 @@ json_t *cx_old_copies_list(const cx_config *config)
 
 bool cx_old_copies_note(const cx_config *config, json_t *added, cx_err *err)
 {
+    CX_AUTO(cx_fd_close) int lock_fd = -1;
+
+    if (!cx_service_lock_data(config, "cx-replaced", LOCK_MS, &lock_fd, err))
+        return false;
+
     json_t *copies = cx_old_copies_list(config);
     CX_AUTO(cx_json_free) json_t *note = json_pack("{s:i, s:o}", "format", 1, "copies", copies);
     json_t *earlier = cx_json_find(copies, "path", cx_json_text_or_empty(added, "path"));

@@ -175,7 +175,7 @@ restore_service_files() {
     local rights=()
     if puts_rest_back; then rights=(--with-rights); fi
     if ! may_change_system; then
-        restore_chosen --service "$1" --component files --no-services
+        restore_chosen --in-recovery --service "$1" --component files --no-services
         return
     fi
     write_plan '{$paths, untouched: $unready}' --argjson paths "$(described "$1" '.backup.paths | map(rtrimstr("/")) | tojson')" || return

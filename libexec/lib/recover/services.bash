@@ -151,7 +151,7 @@ has_component() {
 restore_service_streams() {
     local path=()
     if ${option[with_search_path]}; then path=(--with-search-path); fi
-    release_service "$1" && restore_chosen --service "$1" --component streams "${path[@]}"
+    release_service "$1" && restore_chosen --in-recovery --service "$1" --component streams "${path[@]}"
 }
 
 # restore_part NAME files|streams: restores one component, if the backup has it. Sets is_failed. With the streams

@@ -19,6 +19,7 @@
 #include "runs/client.h"
 #include "service/notes.h"
 #include "service/old_copies.h"
+#include "service/restores.h"
 #include "silence.h"
 
 enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
@@ -253,7 +254,7 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     CX_AUTO(cx_json_free)
     json_t *old_copies = has_summary ? cx_old_copies_list(session->config) : NULL;
     CX_AUTO(cx_json_free)
-    json_t *restore = has_summary ? cx_note_read(session->config, CX_RESTORE_NOTE, "") : NULL;
+    json_t *restores = has_summary ? cx_restores_unfinished(session->config) : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
@@ -262,7 +263,7 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
                            .kit_path = kit_path,
                            .task_warnings = warnings,
                            .old_copies = old_copies,
-                           .restore = restore,
+                           .restores = restores,
                            .has_needless_ports =
                                has_summary &&
                                health_has_needless_ports(session->config, session->cluster),

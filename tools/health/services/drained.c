@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "outcome.h"
 #include "service/notes.h"
+#include "service/restores.h"
 #include "service/service.h"
 
 enum { NOTE_MAX = 64 };
@@ -15,10 +16,15 @@ enum { NOTE_MAX = 64 };
 static bool is_quiet(const cx_config *config, const char *service)
 {
     CX_AUTO(cx_json_free) json_t *until_seconds = cx_note_read(config, service, "/quiet-until");
-    CX_AUTO(cx_json_free) json_t *restore = cx_note_read(config, CX_RESTORE_NOTE, "");
+    CX_AUTO(cx_json_free) json_t *restores = cx_restores_unfinished(config);
+    const json_t *restore;
+    size_t at;
 
-    return cx_wall_ms() / 1000 < json_integer_value(until_seconds) ||
-           cx_wall_ms() < cx_json_time_or_zero(restore, "quiet_until");
+    json_array_foreach (restores, at, restore)
+        if (json_is_true(json_object_get(restore, "is_at_work")) &&
+            cx_wall_ms() < cx_json_time_or_zero(restore, "quiet_until"))
+            return true;
+    return cx_wall_ms() / 1000 < json_integer_value(until_seconds);
 }
 
 bool service_is_any_out(const cx_config *config, const json_t *services)

@@ -504,8 +504,6 @@ static void add_restore_note(const json_t *restore, cx_buffer *out)
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     size_t at;
 
-    if (!json_is_true(json_object_get(restore, "has_begun")) && json_array_size(stopped) == 0)
-        return;
     cx_buffer_add_text(&text, "a restore has begun, and has not ended");
     json_array_foreach (stopped, at, user)
         cx_buffer_addf(&text, "%s%s", at == 0 ? ". It has stopped " : ", ",
@@ -581,7 +579,8 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
         add_ports_note(out);
     add_host_notes(facts->checks, out);
     add_task_notes(facts->task_warnings, out);
-    add_restore_note(facts->restore, out);
+    for (size_t i = 0; i < json_array_size(facts->restores); i++)
+        add_restore_note(json_array_get(facts->restores, i), out);
     add_old_copies_note(facts->old_copies, out);
     add_older_kit_note(facts->checks, out);
     if (facts->kit_path != NULL)

@@ -1,8 +1,8 @@
-/* run: restores a backup. Its options decide whether that is one part alone (part.h), or parts together (together.h). */
+/* run: restores a backup. Its options decide whether that goes in place (steps/in_place.h), or is one part by itself (steps/part.h). */
 #include <string.h>
 
 #include "commands.h"
-#include "restore/steps/together.h"
+#include "restore/steps/in_place.h"
 
 static const cx_option options[] = {
     CX_SOURCE_OPTIONS_BUT_SERVICE(restore_options, source),
@@ -15,8 +15,7 @@ static const cx_option options[] = {
      "backup"},
     {"database", CX_LIST(restore_options, databases), "NAME", NULL,
      "restore only this database of PostgreSQL, MariaDB or MySQL from a service's dump; --service "
-     "is "
-     "needed only if several have dumps, and the call has nothing else"},
+     "is needed only if several have a database of that name"},
     {"as", CX_TEXT(restore_options, database_as), "NAME", NULL,
      "with --database: load it under this new name; nothing is stopped"},
     {"stream", CX_TEXT(restore_options, database_stream), "NAME", NULL,
@@ -31,16 +30,20 @@ static const cx_option options[] = {
      "with --path: move the files that were added since the backup into the kept copy, which is in "
      "no backup"},
     {"stop-users", CX_FLAG(restore_options, stop_users), NULL, NULL,
-     "with --path or --database: stop the units and containers that use them for the switch, and "
-     "start them again; without a terminal, only this option allows that"},
+     "with a plain --path: also stop what runs from its files, as --exact does"},
+    {"no-stop-users", CX_FLAG(restore_options, no_stop_users), NULL, NULL,
+     "stop and start nothing; what is written during the switch may end up in the kept copy"},
+    {"yes", CX_FLAG(restore_options, yes), NULL, NULL,
+     "ask nothing; without a terminal, only a restore that can't be taken back needs it"},
     {"take-back", CX_TEXT(restore_options, take_back), "RESTORE", NULL,
-     "undo a restore from the copies that it has kept; its result has this command"},
+     "bring back the state from before a restore; its result has this command"},
     RESTORE_SERVICE_OPTIONS(restore_options, services),
     {"discard-old", CX_FLAG(restore_options, discard_old), NULL, NULL,
-     "if the restore succeeds, remove the old data that this and earlier restores replaced"},
+     "if the restore succeeds, remove what this and earlier restores have kept of its paths and "
+     "databases"},
     {"partial", CX_FLAG(restore_options, partial), NULL, NULL,
      "restore the node or the service although the backup has lost files; their present copies "
-     "stay"},
+     "stay. With --take-back: go on although a part of the earlier state is gone"},
     {"with-rights", CX_FLAG(restore_options, with_rights), NULL, NULL,
      "for directories that are not the node's: also bring back set-uid programs, capabilities, "
      "devices, and root's links in directories of others. Use it only if nobody but root could "
@@ -50,6 +53,8 @@ static const cx_option options[] = {
      RESTORE_SEARCH_PATH_HELP},
     {"recovery", CX_TEXT(restore_options, recovery), "FILE", NULL,
      "for caxton recover: its plan, by which a new host keeps its own disks, network and login"},
+    {"in-recovery", CX_FLAG(restore_options, in_recovery), NULL, NULL,
+     "for caxton recover and move, which stop and start the units in their own order"},
     {"progress", CX_CHOICE(restore_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -57,23 +62,26 @@ static const cx_option options[] = {
 
 static bool restore_alone(cx_run *run, const cx_config *config, restore_options option, cx_err *err)
 {
+    CX_AUTO(restore_way_back_close) restore_way_back way_back = {config, .claim_fd = -1};
     CX_AUTO(restore_part_close) restore_part part = {0};
-    CX_AUTO(cx_json_free) json_t *document = NULL;
 
     option.source.path = option.paths.count > 0 ? option.paths.items[0] : NULL;
     option.database = option.databases.count > 0 ? option.databases.items[0] : NULL;
-    if (!restore_part_open(run, config, &option, NULL, &part, err))
+    option.way_back = &way_back;
+    return (run->dry_run || restore_way_back_open(&way_back, NULL, &(cx_err){0}, err)) &&
+           restore_part_open(run, config, &option, NULL, &part, err) &&
+           restore_part_run(run, &part, err);
+}
+
+/* A copy, the node, and the parts of a recovery have no users to look for. */
+static bool is_in_place(const restore_options *option)
+{
+    if (option->recovery != NULL || option->in_recovery || option->target != NULL)
         return false;
-    if (!restore_part_compare(run, &part, err) ||
-        !(run->dry_run
-              ? restore_part_try(run, &part, err)
-              : restore_part_fetch(run, &part, err) && restore_part_replace(run, &part, err) &&
-                    restore_part_finish(run, &part, err))) {
-        restore_explain(&part.job, err);
-        return false;
-    }
-    document = restore_part_tell(run, &part);
-    return cx_emit(run, document, err) && restore_check_whole(&part.backup, err);
+    if (option->databases.count > 0)
+        return option->database_as == NULL ||
+               strcmp(option->database_as, option->databases.items[0]) == 0;
+    return option->paths.count > 0 || option->service != NULL;
 }
 
 /* Leaves out each path that another one of the call has in it. */
@@ -129,24 +137,24 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
 
     const size_t count = paths.count + databases.count;
 
+    option.services.no_services |= option.no_stop_users;
     if (option.take_back != NULL && (count > 0 || run->arg_count > 0 || lone_option != NULL ||
-                                     option.source.at != NULL || option.services.no_services))
+                                     option.source.at != NULL || option.discard_old))
         return cx_fail(err, CX_USAGE, "--take-back undoes a whole restore, and chooses nothing");
-    if (option.take_back == NULL && option.stop_users &&
-        (count == 0 || option.services.no_services))
+    if (option.stop_users &&
+        (option.services.no_services || (option.take_back == NULL && !is_in_place(&option))))
         return cx_fail(err, CX_USAGE,
-                       "--stop-users needs a --path or a --database, and no --no-services");
-    if (lone_option != NULL && (count > 1 || option.stop_users))
-        return cx_fail(err, CX_USAGE, "%s does not go with %s", lone_option,
-                       count > 1 ? "several paths and databases" : "--stop-users") ||
-               cx_hint(err, "%s", count > 1 ? "run the command once for each" : "leave one out");
+                       "--stop-users is for a restore in place that may stop something");
+    if (lone_option != NULL && count > 1)
+        return cx_fail(err, CX_USAGE, "%s does not go with several paths and databases",
+                       lone_option) ||
+               cx_hint(err, "run the command once for each");
     if (!cx_kit_load_config(run, &option.source.kit, &config, err))
         return false;
     if (option.take_back != NULL)
         return restore_take_back(run, config, &option, err);
-    if (count > 1 || option.stop_users || (option.exact && paths.count > 0 && lone_option == NULL))
-        return restore_together(run, config, &option, err);
-    return restore_alone(run, config, option, err);
+    return is_in_place(&option) ? restore_in_place(run, config, &option, err)
+                                : restore_alone(run, config, option, err);
 }
 
 const cx_command restore_run = {
@@ -159,16 +167,19 @@ const cx_command restore_run = {
         "--path FILE brings back a file or a directory, --database NAME one database, --service "
         "NAME a service, and --latest "
         "alone the node's agents and messages. --at TIME chooses an earlier backup.\n\n"
-        "To undo a deploy, give --path and --database in one call, each as often as needed, with "
-        "--exact and --at. All come from one run of the backups, and are fetched and checked "
-        "first. Then the units and containers that use them are stopped for the switch: a terminal "
-        "asks, and a script needs --stop-users. The exit status is 1 if a site or check fails that "
-        "worked at that time. `take_back` in the result is the command that undoes the restore.\n\n"
+        "Every restore in place fetches and checks all first. Then it stops the users of the data, "
+        "switches, starts them, and asks the sites and checks. The users are whoever writes to a "
+        "replaced database, and with --exact or --service what runs from the replaced files. A "
+        "terminal asks before that. The exit status is 1 if a site or check fails that worked at "
+        "the "
+        "time of the backup. `take_back` in the result is the command that undoes the restore. To "
+        "undo a deploy, give --path and --database in one call, each as often as needed, with "
+        "--exact and --at.\n\n"
         "A directory comes back from all backups of the host together. The exit status is 1 if a "
         "part of it does not: a database that is saved as a dump or that runs, or a missing or "
         "changed file of a package. `left_out` names each, with its command. A SQLite database "
-        "that a process has open is "
-        "never replaced; for any other held file, `restart` names what must be restarted.\n\n"
+        "that is still open after the stop is never replaced; for any other open file, `restart` "
+        "names what must be restarted.\n\n"
         "With --target or --path, files are merged into what is there: each file appears whole, "
         "and those that it replaces are kept in the directory that `previous` names. A file that "
         "has the right SHA-256 already is not fetched. If the rest does not fit, nothing is "

@@ -1,5 +1,6 @@
 /* verify: whether restored data is whole. */
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,7 +11,9 @@
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
+#include "restore/place/discard.h"
 #include "restore/services/services.h"
+#include "service/old_copies.h"
 
 enum { PROBLEMS_MAX = 1000 };
 
@@ -134,19 +137,40 @@ static json_t *text_of(const json_t *mark, const char *key)
     return json_is_string(value) ? json_incref(value) : json_null();
 }
 
+/* A target's copies are those of the notes, unless this host keeps none. Returns a new reference; NULL: it has failed. */
+static json_t *list_copies(const cx_config *config, const char *target, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *noted = cx_old_copies_list(config), *copies = json_array();
+    CX_AUTO(cx_free) char *real = target != NULL ? realpath(target, NULL) : NULL;
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+    json_t *copy;
+    size_t at;
+
+    if ((target == NULL || config->path[0] == '\0') &&
+        !restore_list_old_of_node(target ?: config->data_dir, &paths, err))
+        return NULL;
+    for (size_t i = 0; i < paths.count; i++)
+        json_array_append_new(copies, json_pack("{s:o}", "path", cx_json_text(paths.items[i])));
+    json_array_foreach (noted, at, copy)
+        if (real != NULL && config->path[0] != '\0' && json_object_get(copy, "restore") != NULL &&
+            cx_source_is_below(cx_json_text_or_empty(copy, "of"), real) &&
+            cx_old_copies_check(config, err))
+            json_array_append(copies, copy);
+    return CX_TAKE(copies);
+}
+
 static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct verify_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(restore_close) restore_backup backup = {0};
-    CX_AUTO(restore_job_close) restore_job job = {.lock_fd = -1, .node_lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *mark = NULL;
-    CX_AUTO(cx_list_free) cx_list old = {0};
-    CX_AUTO(cx_free) char *merged = NULL;
+    CX_AUTO(cx_json_free) json_t *copies = NULL, *removed = json_array();
     struct verifying verifying = {.problems = json_array()};
     json_t *old_paths = json_array();
-    size_t discarded = 0;
+    const json_t *copy;
+    size_t at;
     bool ok;
 
     document = json_pack("{s:b, s:b, s:o, s:o}", "ok", false, "changed", false, "problems",
@@ -170,17 +194,17 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
         add_lost(&verifying, mark);
     }
     ok = json_array_size(verifying.problems) == 0;
-    restore_add_place(&job, verifying.folder);
-    merged = cx_path_join(verifying.folder, restore_merge_name);
-    restore_add_place(&job, merged);
-    if (!restore_list_old(&job, &old, err) || (ok && option->discard_old && !run->dry_run &&
-                                               !restore_discard_old(run, &job, &discarded, err)))
+    if ((copies = list_copies(config, option->target, err)) == NULL)
         return false;
-    for (size_t i = 0; i < old.count; i++)
-        if (cx_exists(old.items[i]))
-            json_array_append_new(old_paths, cx_json_text(old.items[i]));
+    json_array_foreach (copies, at, copy) {
+        if (ok && option->discard_old && !run->dry_run &&
+            !restore_discard_copy(run, config, NULL, copy, removed, err))
+            return false;
+        if (cx_exists(cx_json_text_or_empty(copy, "path")))
+            json_array_append(old_paths, json_object_get(copy, "path"));
+    }
     json_object_set_new(document, "ok", json_boolean(ok));
-    json_object_set_new(document, "changed", json_boolean(discarded > 0));
+    json_object_set_new(document, "changed", json_boolean(json_array_size(removed) > 0));
     json_object_set_new(document, "path", cx_json_text(verifying.folder));
     json_object_set_new(document, "id",
                         backup.manifest != NULL ? json_string(backup.manifest->id)
@@ -190,7 +214,7 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "files",
                         backup.manifest != NULL ? json_integer((json_int_t)verifying.files)
                                                 : json_null());
-    json_object_set_new(document, "discarded", json_integer((json_int_t)discarded));
+    restore_tell_discarded(removed, document);
     run->answer_no = !ok;
     return cx_emit(run, document, err);
 }

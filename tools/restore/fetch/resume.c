@@ -58,25 +58,17 @@ static void find_head(restore_job *job, const restore_place *place)
 }
 
 /* The timers go on during a restore, and save the very state that it is to undo. */
-bool restore_check_earlier(const restore_job *job, cx_err *err)
+void restore_remark_earlier(const cx_run *run, const restore_job *job)
 {
-    for (size_t i = 0; job->resume.takes_default && i < job->place_count; i++) {
-        CX_AUTO(cx_free) char *path = cx_beneath_path(job->places[i].earlier_fd, restore_mark_name);
-        CX_AUTO(cx_json_free) json_t *mark = NULL;
+    const restore_place *place = &job->places[0];
+    CX_AUTO(cx_free) char *path = cx_beneath_path(place->earlier_fd, restore_mark_name);
+    CX_AUTO(cx_json_free) json_t *mark = NULL;
+    cx_err ignored;
 
-        if (job->places[i].earlier == NULL ||
-            !cx_json_read_file(path, RESTORE_MARK_MAX, &mark, err) ||
-            cx_json_has_text(mark, "id", job->backup->manifest->id))
-            continue;
-        return cx_fail(err, CX_USAGE,
-                       "a restore of backup %.200s was cut off here, and the newest is %s now",
-                       cx_json_text_or_empty(mark, "id"), job->backup->manifest->id) ||
-               cx_hint(err,
-                       "the newest may have the damage too. To go on, add %.200s to the command; "
-                       "for the newest, add --latest",
-                       cx_json_text_or_empty(mark, "id"));
-    }
-    return true;
+    if (place->earlier != NULL && cx_json_read_file(path, RESTORE_MARK_MAX, &mark, &ignored) &&
+        !cx_json_has_text(mark, "id", job->backup->manifest->id))
+        cx_remark(run, "a restore of backup %.200s was cut off here, and this one takes %s",
+                  cx_json_text_or_empty(mark, "id"), job->backup->manifest->id);
 }
 
 void restore_close_head(restore_resume *resume)

@@ -5,8 +5,8 @@
 
 #include "restore/job/job.h"
 
-/* USAGE if an earlier stage is of another backup, and none was named. */
-CX_MUST_CHECK bool restore_check_earlier(const restore_job *job, cx_err *err);
+/* Says so if an earlier stage is of another backup. */
+void restore_remark_earlier(const cx_run *run, const restore_job *job);
 /* Moves what is right from the earlier stages into the extracts of the places, and removes the rest. */
 CX_MUST_CHECK bool restore_take_earlier(restore_job *job, cx_extract *const *extracts, cx_err *err);
 void restore_note_head(restore_job *job, const restore_place *place, const cx_content_head *head);

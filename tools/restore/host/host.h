@@ -43,6 +43,11 @@ const char *restore_name(const char *path);  /* its name there */
 char *restore_without_last_slashes(const char *path); /* caller owns */
 char *restore_database_of(const char *path); /* without the ending of a journal; caller owns */
 bool restore_has_size_of_database(int64_t size);
+/* Returns what follows NAME.old- and NAME.new-; caller owns. */
+char *restore_make_suffix(void);
+bool restore_is_suffix(const char *text);
+/* Adds the names in a directory, sorted, so that a database comes before its journals. False with errno. */
+bool restore_list_names(int folder_fd, cx_list *names);
 
 /* ---- service_file.c */
 

@@ -1,7 +1,12 @@
 /* The names of paths and components. */
+#include <errno.h>
 #include <string.h>
 
+#include "base/io.h"
+#include "base/text.h"
+#include "base/time.h"
 #include "host.h"
+#include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 
 enum { PAGE_SIZE_MIN = 512 };
@@ -47,6 +52,42 @@ char *restore_database_of(const char *path)
 bool restore_has_size_of_database(int64_t size)
 {
     return size > 0 && size % PAGE_SIZE_MIN == 0;
+}
+
+/* "20251123T020000Z-1a2b": sorts by time, and no two runs choose the same. */
+char *restore_make_suffix(void)
+{
+    uint16_t random;
+    CX_AUTO(cx_free) char *id = NULL;
+
+    cx_random(&random, sizeof random);
+    id = cx_backup_id(cx_wall_ms(), "x", "x", random);
+    return cx_format("%.16s-%04x", id, random);
+}
+
+/* Whether restore_make_suffix has made it: beside a folder people keep copies with names like NAME.old-2025 themselves. */
+bool restore_is_suffix(const char *text)
+{
+    const size_t time_size = strlen("20251123T020000Z-");
+    int64_t ignored;
+
+    return strlen(text) == time_size + 4 && text[time_size - 1] == '-' &&
+           cx_backup_id_time(text, &ignored) && strspn(text + time_size, "0123456789abcdef") == 4;
+}
+
+bool restore_list_names(int folder_fd, cx_list *names)
+{
+    CX_AUTO(cx_free) char *path = cx_beneath_path(folder_fd, ".");
+    CX_AUTO(cx_close_directory) DIR *directory = opendir(path);
+
+    for (const struct dirent *entry;
+         directory != NULL && (errno = 0, entry = readdir(directory)) != NULL;)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            cx_list_add(names, entry->d_name);
+    if (directory == NULL || errno != 0)
+        return false;
+    cx_list_sort(names);
+    return true;
 }
 
 /* ---- components */

@@ -1,6 +1,7 @@
 /* Answers the small questions that all steps ask about the job. */
 #include "job.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/io.h"
@@ -98,4 +99,17 @@ restore_place *restore_add_place(restore_job *job, const char *path)
                              .earlier_job = job->earlier_job};
     place->named = cx_strdup(place->path);
     return place;
+}
+
+const char *restore_suffix_of(const restore_place *place)
+{
+    return place->stage + strlen(place->path) + strlen(".new-");
+}
+
+char *restore_name_origin(const restore_job *job, const restore_place *place)
+{
+    const char *top = job->target ?: job->glob != NULL ? "/" : place->merged_into ?: place->named;
+    CX_AUTO(cx_free) char *real = realpath(top, NULL);
+
+    return job->glob != NULL ? cx_path_join(real ?: top, job->glob) : cx_strdup(real ?: top);
 }

@@ -6,6 +6,7 @@
 #include "restore/host/host.h"
 #include "restore/recover/recovery.h"
 #include "states.h"
+#include "way_back.h"
 
 typedef struct restore_job restore_job;
 
@@ -32,6 +33,7 @@ typedef struct restore_place {
     cx_attributes attributes;
     char *
         stage; /* the new one, beside the old one: root's alone until it is exchanged, if root restores */
+    json_t *noted; /* borrowed: its item in the way back; NULL: it has none */
     char *inside;  /* the path for work in the stage; it begins at stage_fd, if that is held */
     char *old;     /* where the old one was moved; NULL: there was none */
     char *earlier; /* the stage of a restore that was cut off; NULL: none */
@@ -43,11 +45,12 @@ typedef struct restore_job {
     const cx_config *config;
     restore_backup *backup;
     const restore_job
-        *earlier_job;   /* of the same call, whose stages and lock may be in the same directory */
-    cx_list components; /* that are restored */
-    const char *glob;   /* only these paths; NULL: all */
-    bool is_literal;    /* the glob is a path, whatever signs it has */
-    cx_list untouched;  /* and nothing at or below these */
+        *earlier_job; /* of the same call, whose stages and lock may be in the same directory */
+    restore_way_back *way_back; /* of the restore, which owns what the job makes; may be NULL */
+    cx_list components;         /* that are restored */
+    const char *glob;           /* only these paths; NULL: all */
+    bool is_literal;            /* the glob is a path, whatever signs it has */
+    cx_list untouched;          /* and nothing at or below these */
     cx_map *spared; /* nor these very paths, which stay as they are; NULL: the job spares none */
 
     const char *target;    /* NULL: where the node has them, or the service */
@@ -63,11 +66,16 @@ typedef struct restore_job {
     bool gives_rights;
     bool discards_old;
     bool uses_search_path;
+    bool takes_back;     /* a merge puts a kept copy back */
+    bool has_changed;    /* live data */
+    bool is_whole;       /* all of it is in place */
+    int64_t swapped_ns;  /* when its files were in place, by the wall clock */
     bool keeps_existing; /* a merge only adds the files that are missing */
     /* With a glob: of a file whose name is not wanted, the wanted hard link that gets its content. */
     cx_map *stand_ins;
     cx_map *folders; /* the directories that are restored themselves, by their path in the backup */
     size_t replaced; /* files of a merge that exist */
+    cx_list replaced_paths; /* the first of them, for a path that goes back in its place */
     restore_recovery recovery;
     restore_present present;
     restore_read_only read_only;
@@ -76,7 +84,8 @@ typedef struct restore_job {
     restore_resume resume;
     restore_share share;
     restore_one_database database;
-    cx_list texts; /* what the places borrow */
+    json_t *noted_dumps; /* borrowed: its items of `databases` in the record; may be NULL */
+    cx_list texts;       /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     const char *progress_kind; /* as cx_progress_start */
@@ -86,6 +95,7 @@ typedef struct restore_job {
     const char *bad_database; /* the item of `databases` that has stopped the restore; else NULL */
     size_t attributes_lost; /* extended ones and ACLs that the file system or the user can't have */
     cx_faults withheld;     /* entries that got fewer rights than the backup says, and why */
+    cx_list cleared;        /* closed directories whose added files were moved to the old copy */
     cx_faults left;         /* what could not be carried over: it is in the old folder alone */
     cx_faults damaged;      /* databases of agents that are damaged in the backup */
     json_t *messages;       /* what restore_keep_undone found; NULL: the queues are not restored */
@@ -114,6 +124,9 @@ restore_place *restore_add_place(restore_job *job, const char *path);
 bool restore_is_settings(const restore_job *job, const char *folder, const char *below);
 /* Whether it is loaded under another name, beside the one in use. */
 bool restore_is_copy(const restore_one_database *database);
+const char *restore_suffix_of(const restore_place *place); /* of its stage */
+/* Returns the path that the job restores in this place, as the `of` of an old copy. Caller owns. */
+char *restore_name_origin(const restore_job *job, const restore_place *place);
 
 /* ---- entries.c */
 
@@ -174,6 +187,8 @@ void restore_add_lack(json_t *left_out, const char *path, const char *reason, co
 void restore_add_held_lack(json_t *left_out, const char *path, const char *reason,
                            const char *command, json_t *holders);
 size_t restore_count_lacks(const json_t *left_out);
+void restore_add_option(cx_buffer *command, const char *option, const char *value); /* NULL: none */
+void restore_add_storage(cx_buffer *command, const cx_source_options *given); /* and its keys */
 /* Returns the command that restores with this option from the job's storage and time; caller owns. */
 char *restore_format_command(const restore_job *job, const char *option, const char *value);
 

@@ -52,12 +52,23 @@ void restore_add_held_lack(json_t *list, const char *path, const char *reason, c
     insert_lack(list, item, command);
 }
 
-static void add_option(cx_buffer *command, const char *option, const char *value)
+void restore_add_option(cx_buffer *command, const char *option, const char *value)
 {
     CX_AUTO(cx_free) char *word = value != NULL ? cx_shell_word(value) : NULL;
 
     if (word != NULL)
-        cx_buffer_addf(command, " %s %s", option, word);
+        cx_buffer_addf(command, " %s%s%s", option, option[0] != '\0' ? " " : "", word);
+}
+
+void restore_add_storage(cx_buffer *command, const cx_source_options *given)
+{
+    for (size_t i = 0; i < given->repos.count; i++)
+        restore_add_option(command, "--repo", given->repos.items[i]);
+    restore_add_option(command, "--cluster", given->cluster);
+    restore_add_option(command, "--node-id", given->node_id);
+    restore_add_option(command, "--kit", given->kit.path);
+    restore_add_option(command, "--identity", given->identity);
+    restore_add_option(command, "--trusted-key", given->trusted_key);
 }
 
 char *restore_format_command(const restore_job *job, const char *option, const char *value)
@@ -70,14 +81,9 @@ char *restore_format_command(const restore_job *job, const char *option, const c
     cx_buffer_add_text(&command, "sudo caxton restore");
     if (!is_of_host)
         cx_buffer_addf(&command, " %s", job->backup->manifest->id);
-    add_option(&command, option, value);
-    add_option(&command, "--target", is_in_place ? NULL : job->target);
-    add_option(&command, "--at", is_of_host ? given->at : NULL);
-    for (size_t i = 0; i < given->repos.count; i++)
-        add_option(&command, "--repo", given->repos.items[i]);
-    add_option(&command, "--node-id", given->node_id);
-    add_option(&command, "--kit", given->kit.path);
-    add_option(&command, "--identity", given->identity);
-    add_option(&command, "--trusted-key", given->trusted_key);
+    restore_add_option(&command, option, value);
+    restore_add_option(&command, "--target", is_in_place ? NULL : job->target);
+    restore_add_option(&command, "--at", is_of_host ? given->at : NULL);
+    restore_add_storage(&command, given);
     return cx_buffer_take_text(&command);
 }

@@ -56,7 +56,6 @@ typedef struct restore_held {
 } restore_held;
 
 typedef struct restore_resume {
-    bool takes_default;    /* no backup was named, by an id, a time or --latest */
     cx_content_head head;  /* what an earlier stage had of a large file */
     cx_content_head noted; /* what this one has, by its note */
     int64_t staged_bytes;  /* that are in the stages so far */

@@ -4,7 +4,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
@@ -18,29 +17,11 @@
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 
-enum { SPARED_MAX = 100, FIRST_PERSON_UID = 1000, NOBODY_UID = 65534 };
+enum { SPARED_MAX = 100 };
 
 static const char other_mount[] = "it is on another mount";
 
 /* ---- what --exact refuses */
-
-static bool is_of_person(const struct passwd *account)
-{
-    return (account->pw_uid >= FIRST_PERSON_UID && account->pw_uid != NOBODY_UID) ||
-           cx_ends_with(account->pw_shell, "sh");
-}
-
-/* The home of an account such as www-data is an application's directory. */
-static bool is_home(const char *path)
-{
-    bool found = false;
-
-    setpwent();
-    for (const struct passwd *account; !found && (account = getpwent()) != NULL;)
-        found = is_of_person(account) && cx_is_same_file(path, account->pw_dir);
-    endpwent();
-    return found;
-}
 
 /* A link or a bind mount may give such a directory another name. */
 static bool is_directly_in(const char *path, const char *folder)
@@ -61,11 +42,11 @@ bool restore_check_exact_path(const char *typed, cx_err *err)
 {
     CX_AUTO(cx_free) char *clean = cx_source_path(typed), *path = cx_format("/%s", clean ?: "");
 
-    if (!is_directly_in(path, "/") && !is_directly_in(path, "/home") && !is_home(path))
+    if (!is_directly_in(path, "/") && !is_directly_in(path, "/home"))
         return true;
     cx_fail(err, CX_USAGE,
-            "--exact is not for %s: it refuses /, the directories directly below it, and home "
-            "directories",
+            "--exact is not for %s: it refuses /, the directories directly below it, and "
+            "those directly in /home",
             path);
     return cx_hint(err, "name a directory inside it, or leave --exact out");
 }
@@ -211,24 +192,19 @@ static bool search_entry(struct search *search, const struct folder *folder, con
 /* Takes folder.fd, which is -1 if the directory could not be opened. */
 static bool search_folder(struct search *search, struct folder folder, cx_err *err)
 {
-    CX_AUTO(cx_close_directory) DIR *directory = folder.fd < 0 ? NULL : fdopendir(folder.fd);
+    CX_AUTO(cx_fd_close) int fd = folder.fd;
     CX_AUTO(cx_list_free) cx_list names = {0};
     struct stat info;
 
-    if (directory == NULL && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
+    if (fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
         return true;
-    for (const struct dirent *entry;
-         directory != NULL && (errno = 0, entry = readdir(directory)) != NULL;)
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            cx_list_add(&names, entry->d_name);
-    if (directory == NULL || errno != 0 || fstat(folder.fd, &info) < 0 ||
+    if (fd < 0 || !restore_list_names(fd, &names) || fstat(fd, &info) < 0 ||
         folder.depth > CX_WALK_DEPTH_MAX) {
         note_spared(search, folder.path, "this directory can't be read");
         search->job->added.is_incomplete = true;
         return true;
     }
     folder.device = info.st_dev;
-    cx_list_sort(&names);
     for (size_t i = 0; i < names.count; i++)
         if (restore_marks_database_folder(names.items[i]) &&
             restore_is_of_running_database(folder.path))
@@ -280,6 +256,7 @@ static bool search_entry(struct search *search, const struct folder *folder, con
     const size_t stayed = search->stayed;
     struct statx info;
 
+    search->stayed += restore_is_spared(job, path);
     if (restore_is_unchanged(&job->present, path) || !restore_wants(job, path) ||
         !stat_entry(folder, name, &info))
         return true;

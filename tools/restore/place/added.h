@@ -11,7 +11,7 @@ typedef struct restore_amount {
     int64_t bytes;
 } restore_amount;
 
-/* USAGE: the path is /, a directory directly below it, or a home directory. */
+/* USAGE: the path is /, or a directory directly below it or in /home. */
 CX_MUST_CHECK bool restore_check_exact_path(const char *typed, cx_err *err);
 /* Before the job is laid out. USAGE: --exact is not for what the job restores. */
 CX_MUST_CHECK bool restore_prepare_added(restore_job *job, cx_err *err);

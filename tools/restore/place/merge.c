@@ -1,6 +1,5 @@
 /* Moves a finished stage into a directory that is in use, entry by entry. What an entry replaces goes into the directory of
  * old files. Others may change the directory meanwhile, so every step begins at a descriptor and follows no link. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,10 +10,11 @@
 
 #include "base/io.h"
 #include "old.h"
-#include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 
 enum { FOLDER_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC };
+
+#define ANYBODY ((uid_t)-1)
 
 /* One directory: in the stage, in use, and among the old files. */
 struct level {
@@ -25,6 +25,8 @@ struct level {
     int stage;           /* -1: the backup does not have it */
     int live;
     int old; /* -1 until something is put there */
+    uid_t
+        changer; /* who can have put another directory in its place: 0 for root alone, or ANYBODY */
 };
 
 static void close_level(struct level *level)
@@ -50,23 +52,9 @@ static bool has_entry(int folder, const char *name, struct stat *info)
     return fstatat(folder, name, info, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* Sorted, so that a database comes before its journals. */
 static bool list_names(const struct level *level, int folder, cx_list *names, cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = cx_beneath_path(folder, ".");
-    DIR *directory = opendir(path);
-    int failure;
-
-    if (directory == NULL)
-        return fail_entry(level, "", err);
-    for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;)
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            cx_list_add(names, entry->d_name);
-    failure = errno;
-    closedir(directory);
-    cx_list_sort(names);
-    errno = failure;
-    return failure == 0 || fail_entry(level, "", err);
+    return restore_list_names(folder, names) || fail_entry(level, "", err);
 }
 
 /* Gives `to` the owner, ACL and times of `from`, and the mode in `info`, which is that of `from`. */
@@ -90,7 +78,8 @@ static bool copy_access(restore_job *job, int from, const struct stat *info, int
 static bool make_old_top(struct level *top)
 {
     restore_place *place = top->place;
-    const char *suffix = place->stage + strlen(place->path) + strlen(".new-");
+    const char *suffix = restore_suffix_of(place);
+    CX_AUTO(cx_fd_close) int stage = open(place->inside, FOLDER_FLAGS);
     CX_AUTO(cx_free) char *inside = cx_format("%s.old-%s", restore_merge_name, suffix);
     CX_AUTO(cx_free)
     char *beside = cx_format("../%s.old-%s", restore_name(place->merged_into), suffix);
@@ -100,19 +89,18 @@ static bool make_old_top(struct level *top)
                      : restore_find_old_home(place->merged_into, place->has_old_beside);
     CX_AUTO(cx_free) char *above = home != NULL ? cx_format("%s.old-%s", home, suffix) : NULL;
 
-    if (mkdirat(top->stage, inside, 0700) < 0 ||
-        (top->old = openat(top->stage, inside, FOLDER_FLAGS)) < 0)
+    if (mkdirat(stage, inside, 0700) < 0 || (top->old = openat(stage, inside, FOLDER_FLAGS)) < 0)
         return false;
-    if (above != NULL && renameat(top->stage, inside, AT_FDCWD, above) == 0) {
+    if (above != NULL && renameat(stage, inside, AT_FDCWD, above) == 0) {
         place->old = CX_TAKE(above);
         return true;
     }
-    if (place->has_old_beside && renameat(top->stage, inside, top->live, beside) == 0) {
+    if (place->has_old_beside && renameat(stage, inside, top->live, beside) == 0) {
         place->old = cx_format("%s.old-%s", place->merged_into, suffix);
         return true;
     }
     place->old = cx_path_join(place->merged_into, inside);
-    return renameat(top->stage, inside, top->live, inside) == 0;
+    return renameat(stage, inside, top->live, inside) == 0;
 }
 
 /* False with errno. */
@@ -133,10 +121,12 @@ static bool open_old(struct level *level)
            (level->old = openat(level->above->old, name, FOLDER_FLAGS)) >= 0;
 }
 
+/* ENOENT can also mean that somebody has removed the old copy. */
 static bool move_to_old(struct level *level, const char *name, cx_err *err)
 {
     return (open_old(level) && renameat(level->live, name, level->old, name) == 0) ||
-           errno == ENOENT || fail_entry(level, name, err);
+           (errno == ENOENT && !has_entry(level->live, name, &(struct stat){0})) ||
+           fail_entry(level, name, err);
 }
 
 /* SQLite would apply the journal of the old database to the restored one. */
@@ -147,7 +137,9 @@ static bool move_journals(struct level *level, const char *name, cx_err *err)
         struct stat info;
 
         if (has_entry(level->live, journal, &info) && S_ISREG(info.st_mode) &&
-            cx_snapshot_is_database(level->stage, name) && !move_to_old(level, journal, err))
+            (cx_snapshot_is_database(level->stage, name) ||
+             (level->job->takes_back && cx_snapshot_is_database(level->live, name))) &&
+            !move_to_old(level, journal, err))
             return false;
     }
     return true;
@@ -156,6 +148,7 @@ static bool move_journals(struct level *level, const char *name, cx_err *err)
 /* ---- merging */
 
 static bool merge_level(struct level *level, cx_err *err);
+static bool may_give(struct level *level, const struct stat *wanted, bool *may, cx_err *err);
 
 /* The old file gets a second name first, so that the path never lacks a file. */
 static bool merge_file(struct level *level, const char *name, cx_err *err)
@@ -194,9 +187,22 @@ static void allow_changes(int folder, const struct stat *info)
         (void)fchmod(folder, (info->st_mode & 07777) | S_IRWXU);
 }
 
+static uid_t find_changer(const struct level *level)
+{
+    struct stat info;
+
+    if (fstat(level->live, &info) < 0 ||
+        ((info.st_mode & 022) != 0 && (info.st_mode & S_ISVTX) == 0))
+        return ANYBODY;
+    return info.st_uid == 0 || info.st_uid == level->changer ? level->changer
+           : level->changer == 0                             ? info.st_uid
+                                                             : ANYBODY;
+}
+
 static struct level level_below(struct level *level, const char *name)
 {
     return (struct level){.job = level->job,
+                          .changer = find_changer(level),
                           .place = level->place,
                           .above = level,
                           .path = path_of(level, name),
@@ -210,6 +216,7 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
                          cx_err *err)
 {
     CX_AUTO(close_level) struct level below = level_below(level, name);
+    bool is_given = cx_map_get(level->job->folders, below.path) != NULL;
     struct stat live;
 
     if (below.stage < 0)
@@ -222,11 +229,16 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
     if (fstat(below.live, &live) < 0)
         return fail_entry(level, name, err);
     allow_changes(below.live, &live);
+    if (is_given && !may_give(&below, staged, &is_given, err))
+        return false;
+    /* Its present owner must not read what comes into it. */
+    if (is_given && geteuid() == 0 && live.st_uid != staged->st_uid)
+        (void)copy_access(level->job, below.stage, staged, below.live);
     if (!merge_level(&below, err))
         return false;
     if (below.old >= 0 && geteuid() == 0)
         (void)copy_access(level->job, below.live, &live, below.old);
-    if (cx_map_get(level->job->folders, below.path) == NULL) {
+    if (!is_given) {
         if (geteuid() != 0)
             (void)fchmod(below.live, live.st_mode & 07777);
     } else if (!copy_access(level->job, below.stage, staged, below.live)) {
@@ -353,6 +365,57 @@ static bool move_newer_files(struct level *level, cx_err *err)
     return true;
 }
 
+/* Moves what the backup lacks out of a directory, and out of those in it. *is_clear ends false if something is spared. */
+static bool clear_level(struct level *level, bool *is_clear, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    if (!move_newer_files(level, err) || !list_names(level, level->live, &names, err))
+        return false;
+    for (size_t i = 0; i < names.count; i++) {
+        CX_AUTO(close_level) struct level below = level_below(level, names.items[i]);
+
+        if (below.stage < 0 || below.live < 0)
+            *is_clear &= has_entry(level->stage, names.items[i], &(struct stat){0}) ||
+                         is_unchanged(level, names.items[i]) ||
+                         (level->above == NULL && is_reserved(level, names.items[i]));
+        else if (!clear_level(&below, is_clear, err))
+            return false;
+    }
+    return true;
+}
+
+bool restore_would_open(const struct stat *live, const struct stat *wanted)
+{
+    const mode_t open = S_ISDIR(live->st_mode) ? 005 : 004;
+
+    return geteuid() == 0 && (live->st_mode & open) != open &&
+           ((wanted->st_uid != live->st_uid && wanted->st_uid != 0) ||
+            (wanted->st_gid != live->st_gid && (wanted->st_mode & 070) != 0) ||
+            (wanted->st_mode & ~live->st_mode & 055) != 0);
+}
+
+/* A user can give another's closed directory the name of one that the restore opens to that user. So such a directory gets its
+ * rights only when it has nothing but what the backup has. */
+static bool may_give(struct level *level, const struct stat *wanted, bool *may, cx_err *err)
+{
+    restore_job *job = level->job;
+    struct stat live;
+    cx_err why;
+
+    if (level->changer == 0 || job->recovery.is_active || fstat(level->live, &live) < 0 ||
+        live.st_uid == level->changer || !restore_would_open(&live, wanted))
+        return true;
+    if (!clear_level(level, may, err))
+        return false;
+    if (level->old >= 0)
+        cx_list_add(&job->cleared, level->path);
+    cx_fail(&why, CX_PERMISSION, "it is closed, and has files that the backup lacks");
+    if (!*may)
+        cx_faults_add(&job->withheld, NULL, level->path, &why);
+    return true;
+}
+
 static bool visit_level(struct level *level, restore_visit *visit, void *arg, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
@@ -397,26 +460,6 @@ static bool visit_added(restore_job *job, restore_place *place, restore_visit *v
     return true;
 }
 
-bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit, void *arg,
-                         cx_err *err)
-{
-    if (place->merged_into == NULL || (!restore_moves_newer_files(job) && !job->added.is_exact))
-        return true;
-    if (job->glob != NULL)
-        return visit_added(job, place, visit, arg, err);
-
-    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
-    CX_AUTO(close_level)
-    struct level top = {.job = job,
-                        .place = place,
-                        .path = cx_strdup(place->prefix),
-                        .stage = -1,
-                        .live = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
-                        .old = -1};
-
-    return visit_level(&top, visit, arg, err);
-}
-
 static bool merge_level(struct level *level, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
@@ -427,7 +470,7 @@ static bool merge_level(struct level *level, cx_err *err)
         return false;
     for (size_t i = 0; i < names.count; i++) {
         const char *name = names.items[i];
-        struct stat info;
+        struct stat info, live;
 
         /* A node's data remembers where it came from. */
         if (level->above == NULL && strcmp(name, restore_mark_name) == 0 &&
@@ -435,6 +478,10 @@ static bool merge_level(struct level *level, cx_err *err)
             continue;
         if (!has_entry(level->stage, name, &info))
             return fail_entry(level, name, err);
+        if (level->job->takes_back && has_entry(level->live, name, &live) &&
+            S_ISDIR(live.st_mode) != S_ISDIR(info.st_mode) &&
+            !(move_journals(level, name, err) && move_to_old(level, name, err)))
+            return false;
         if (!(S_ISDIR(info.st_mode) ? merge_folder(level, name, &info, err)
                                     : merge_file(level, name, err)))
             return false;
@@ -442,18 +489,22 @@ static bool merge_level(struct level *level, cx_err *err)
     return true;
 }
 
-/* No stage stands above the top of a mount or of a service's path, so that directory gets its owner and mode here. A target and
+/* No stage stands above the top of a mount or of a service's path, so that directory gets its owner and mode by this entry. A target and
  * the node's directories keep their own. */
-static bool adjust_top(const struct level *top, cx_err *err)
+static const cx_content_entry *find_top(const struct level *top)
+{
+    const cx_content_entry *entry = restore_find_entry(top->job, cx_manifest_files, top->path);
+
+    return top->path[0] != '\0' && entry != NULL && entry->listed != NULL &&
+                   entry->kind == CX_TAR_FOLDER && restore_wants(top->job, entry->path)
+               ? entry
+               : NULL;
+}
+
+static bool adjust_top(const struct level *top, const cx_content_entry *entry, cx_err *err)
 {
     restore_job *job = top->job;
-    const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, top->path);
     CX_AUTO(cx_extract_close) cx_extract *extract = NULL;
-
-    if (top->path[0] == '\0' || entry == NULL || entry->listed == NULL ||
-        entry->kind != CX_TAR_FOLDER || !restore_wants(job, entry->path))
-        return true;
-
     cx_tar_entry wanted = *entry->listed;
 
     if (!restore_open_extract(job, top->place, top->place->inside, &extract, err))
@@ -466,25 +517,78 @@ static bool adjust_top(const struct level *top, cx_err *err)
     return true;
 }
 
-bool restore_merge(restore_job *job, restore_place *place, cx_err *err)
+static struct level open_top(restore_job *job, restore_place *place, int source)
 {
-    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
+    CX_AUTO(cx_free)
+    char *folder = restore_parent(place->path),
+         *above = cx_path_join(folder, "..");
+    CX_AUTO(cx_fd_close) int parent = open(above, O_PATH | O_CLOEXEC);
+
+    return (struct level){.job = job,
+                          .place = place,
+                          .path = cx_strdup(place->prefix),
+                          .stage = source,
+                          .live = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                          .old = -1,
+                          .changer = find_changer(&(struct level){.live = parent})};
+}
+
+bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit, void *arg,
+                         cx_err *err)
+{
+    if (place->merged_into == NULL || (!restore_moves_newer_files(job) && !job->added.is_exact))
+        return true;
+    if (job->glob != NULL)
+        return visit_added(job, place, visit, arg, err);
+
+    CX_AUTO(close_level) struct level top = open_top(job, place, -1);
+
+    return visit_level(&top, visit, arg, err);
+}
+
+/* A path that is gone, or lies behind a link now, is no longer what the restore has made. */
+static bool move_path(struct level *level, const char *path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *name = cx_strndup(path, strcspn(path, "/"));
+
+    if (path[strlen(name)] == '\0')
+        return !has_entry(level->live, name, &(struct stat){0}) ||
+               (move_journals(level, name, err) && move_to_old(level, name, err));
+
+    CX_AUTO(close_level) struct level below = level_below(level, name);
+
+    return below.live < 0 || move_path(&below, path + strlen(name) + 1, err);
+}
+
+bool restore_merge(restore_job *job, restore_place *place, int source, const cx_list *removed,
+                   cx_err *err)
+{
     CX_AUTO(close_level)
-    struct level top = {.job = job,
-                        .place = place,
-                        .path = cx_strdup(place->prefix),
-                        .stage = open(place->inside, FOLDER_FLAGS),
-                        .live = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
-                        .old = -1};
+    struct level top = open_top(job, place,
+                                source >= 0 ? openat(source, ".", FOLDER_FLAGS)
+                                            : open(place->inside, FOLDER_FLAGS));
+    const cx_content_entry *entry = find_top(&top);
+    bool is_given = entry != NULL;
 
     if (top.stage < 0 || top.live < 0)
         return cx_fail_errno(err, "open %s", place->merged_into);
+    for (size_t i = 0; removed != NULL && i < removed->count; i++)
+        if (!move_path(&top, removed->items[i], err))
+            return false;
+    if (is_given && !may_give(&top,
+                              &(struct stat){.st_uid = (uid_t)entry->listed->uid,
+                                             .st_gid = (gid_t)entry->listed->gid,
+                                             .st_mode = entry->listed->mode},
+                              &is_given, err))
+        return false;
     if (!merge_level(&top, err))
         return cx_hint(err, "%s is restored in part%s%s; run the restore again", place->merged_into,
                        place->old != NULL ? ", and the replaced files are in " : "",
                        place->old != NULL ? place->old : "");
-    if (!adjust_top(&top, err))
+    if (is_given && !adjust_top(&top, entry, err))
         return false;
+    if (place->old != NULL && !cx_exists(place->old))
+        return cx_fail(err, CX_IO, "somebody has removed %s during the restore", place->old);
     if (syncfs(top.live) < 0)
         return cx_fail_errno(err, "flush the file system of %s", place->merged_into);
     return cx_remove_tree(place->stage, err);

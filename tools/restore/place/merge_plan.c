@@ -43,7 +43,8 @@ static bool stat_path(const char *path, int flags, struct statx *info)
 static bool refuse(const char *path, const char *reason, cx_err *err)
 {
     cx_fail(err, CX_EXISTS, "%s %s; nothing was restored", path, reason);
-    return cx_hint(err, "move it elsewhere, or restore into a new directory with --target");
+    return cx_hint(err, "--path with --exact moves it into the kept copy; or restore into a new "
+                        "directory with --target");
 }
 
 /* Cuts `anchor` down to the directory that it has in common with `other`. */

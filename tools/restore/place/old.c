@@ -9,7 +9,7 @@
 
 #include "base/io.h"
 #include "base/text.h"
-#include "repo/files/walk.h"
+#include "repo/files/snapshot.h"
 #include "service/old_copies.h"
 
 /* ---- where they go */
@@ -49,7 +49,7 @@ char *restore_find_old_home(const char *folder, bool may_be_beside)
     }
     if (steps <= (may_be_beside ? 1 : 0))
         return NULL;
-    /* --discard-old must not take the old files of another directory. */
+    /* The places of one job have the same suffix. */
     cx_sha256(cx_bytes_of(real), digest);
 
     CX_AUTO(cx_free) char *mark = cx_hex((cx_bytes){digest, 4});
@@ -58,7 +58,7 @@ char *restore_find_old_home(const char *folder, bool may_be_beside)
     return cx_path_join(home, name);
 }
 
-/* ---- noting and removing */
+/* ---- noting */
 
 int64_t restore_measure_room(const char *path)
 {
@@ -84,65 +84,53 @@ static char *make_absolute(const char *path)
     return cx_path_join(real ?: parent, restore_name(path));
 }
 
+static void note_copy(const restore_job *job, const char *path, const char *of, bool is_stage)
+{
+    CX_AUTO(cx_json_free)
+    json_t *copy = json_pack("{s:o, s:o, s:I, s:s*, s:o*}", "path", cx_json_text(path), "of",
+                             cx_json_text(of), "bytes", (json_int_t)restore_measure_room(path),
+                             "restore", job->way_back != NULL ? job->way_back->id : NULL,
+                             "is_stage", is_stage ? json_true() : NULL);
+    cx_err ignored; /* a full disk must not prevent a restore, whose result names the copy */
+
+    (void)!cx_old_copies_note(job->config, copy, &ignored);
+}
+
 void restore_note_old(const restore_job *job, const restore_place *place)
 {
     if (place->old == NULL || job->config->path[0] == '\0')
         return;
 
-    CX_AUTO(cx_free) char *path = make_absolute(place->old);
-    CX_AUTO(cx_free) char *of = realpath(place->merged_into ?: place->named, NULL);
-    CX_AUTO(cx_json_free)
-    json_t *copy =
-        json_pack("{s:o, s:o, s:I}", "path", cx_json_text(path), "of", cx_json_text(of ?: ""),
-                  "bytes", (json_int_t)restore_measure_room(path));
-    cx_err ignored; /* the result names the copy, too */
-
-    (void)!cx_old_copies_note(job->config, copy, &ignored);
-}
-
-/* Whether there is a repository in the folder, whoever knows of it. */
-static bool has_backups(const char *folder, bool *has, cx_err *err)
-{
-    static const char mark[] = "/repo.json";
-    const cx_walk_root root = {.path = folder, .name = "", .raw = true};
-    CX_AUTO(cx_walk_free) cx_walk walk = {0};
+    CX_AUTO(cx_free) char *path = make_absolute(place->old), *of = restore_name_origin(job, place);
     struct stat info;
+    cx_err ignored; /* a take-back then looks for the copy by its suffix */
 
-    *has = false;
-    if (lstat(folder, &info) < 0 || !S_ISDIR(info.st_mode))
-        return true;
-    if (!cx_walk_all(&root, 1, &walk, err))
-        return false;
-    for (size_t i = 0; i < walk.count && !*has; i++) {
-        CX_AUTO(cx_free) char *path = cx_path_join(folder, walk.entries[i].path);
-        size_t size = strlen(path);
-
-        if (!cx_ends_with(path, mark))
-            continue;
-        path[size - strlen(mark)] = '\0';
-
-        CX_AUTO(cx_free) char *backups = cx_path_join(path, "backups");
-        CX_AUTO(cx_free) char *format_2 = cx_path_join(path, "v2");
-
-        *has = cx_exists(backups) || cx_exists(format_2);
-    }
-    return true;
+    note_copy(job, path, of, false);
+    if (place->noted == NULL || json_object_get(place->noted, "kept") != NULL ||
+        lstat(path, &info) < 0)
+        return;
+    json_object_set_new(place->noted, "kept", restore_path_to_hex(path));
+    json_object_set_new(place->noted, "inode", json_integer((json_int_t)info.st_ino));
+    (void)!restore_way_back_save(job->way_back, &ignored);
 }
 
-bool restore_remove_old(const cx_run *run, const char *path, const char *shown, size_t *count,
-                        cx_err *err)
+void restore_note_stage(const restore_job *job, const restore_place *place, const char *path)
 {
-    bool has = false;
+    if (job->way_back == NULL || job->way_back->claim_fd < 0 || restore_is_of_node(job))
+        return;
 
-    if (!has_backups(path, &has, err))
-        return false;
-    if (has) {
-        cx_remark(run,
-                  "%s is kept: there are backups in it; move them to a place that no restore "
-                  "replaces",
-                  shown);
-        return true;
+    CX_AUTO(cx_free) char *absolute = make_absolute(path);
+    CX_AUTO(cx_free) char *of = place != NULL ? restore_name_origin(job, place) : NULL;
+
+    note_copy(job, absolute, of ?: cx_json_text_or_empty(job->service, "service"), true);
+}
+
+bool restore_remove_copy(const char *path, cx_err *err)
+{
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++) {
+        CX_AUTO(cx_free) char *journal = cx_format("%s%s", path, cx_snapshot_companions[i]);
+
+        (void)unlink(journal);
     }
-    (*count)++;
-    return run->dry_run || cx_remove_tree(path, err);
+    return cx_remove_tree(path, err);
 }

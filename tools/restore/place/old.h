@@ -1,4 +1,4 @@
-/* Old copies, which hold what restores have replaced: where they go, and how they are noted and removed. */
+/* Old copies, which hold what restores have replaced: where they go, and how they are noted. */
 #pragma once
 
 #include "place.h"
@@ -8,8 +8,8 @@
  * Returns their path there, without ".old-…"; NULL: they stay in this directory, or with may_be_beside beside it. Caller owns. */
 char *restore_find_old_home(const char *folder, bool may_be_beside);
 int64_t restore_measure_room(const char *path); /* of the files there; 0 for NULL */
-/* Adds place->old to the host's old copies, if there is one. */
+/* Adds place->old, if there is one, to the host's old copies and to the restore's record. */
 void restore_note_old(const restore_job *job, const restore_place *place);
-/* Removes an old copy and counts it, unless there are backups in it. `shown` is its name for people. */
-CX_MUST_CHECK bool restore_remove_old(const cx_run *run, const char *path, const char *shown,
-                                      size_t *count, cx_err *err);
+/* Adds a directory that has what the job fetches. `place` is NULL for its dumps. */
+void restore_note_stage(const restore_job *job, const restore_place *place, const char *path);
+CX_MUST_CHECK bool restore_remove_copy(const char *path, cx_err *err); /* with its journals */

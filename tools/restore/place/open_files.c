@@ -339,6 +339,27 @@ bool restore_spare_held(restore_job *job, cx_err *err)
     return true;
 }
 
+void restore_list_changed_databases(restore_job *job, cx_list *paths)
+{
+    const cx_content_index *index = &job->backup->index;
+    CX_AUTO(close_look) struct look look = {.job = job};
+
+    for (size_t i = 0; i < index->count; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+        const char *below;
+        restore_place *place = restore_place_of(job, entry, &below);
+
+        if (place == NULL || !restore_has_size_of_database(entry->size) ||
+            restore_is_unchanged(&job->present, entry->path))
+            continue;
+
+        CX_AUTO(free_file) struct file file = make_file(place, entry->path, "");
+
+        if (is_database(&look, &file) && !is_as_saved(&look, &file))
+            cx_list_add(paths, file.live);
+    }
+}
+
 json_t *restore_list_restarts(const restore_held *held)
 {
     json_t *list = json_array(), *item;

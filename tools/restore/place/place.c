@@ -14,8 +14,6 @@
 #include "base/time.h"
 #include "old.h"
 
-enum { SUFFIX_RANDOM_SIZE = 2 };
-
 /* A process removes the lock file before it releases the lock, so that no file stays beside the
  * data. So a file that was opened before and locked after that is no lock any more: the name is
  * then gone or belongs to another file. */
@@ -26,7 +24,7 @@ static bool take_lock(restore_job *job, cx_err *err)
         struct stat held, named;
 
         if (!cx_lock(job->lock, &fd, err))
-            return false;
+            return err->code == CX_BUSY && cx_wrap(err, "another restore is at work");
         if (fstat(fd, &held) < 0)
             return cx_fail_errno(err, "stat %s", job->lock);
         if (lstat(job->lock, &named) < 0 || held.st_dev != named.st_dev ||
@@ -84,6 +82,8 @@ void restore_job_close(restore_job *job)
     restore_present_free(&job->present);
     restore_close_head(&job->resume);
     cx_list_free(&job->texts);
+    cx_list_free(&job->replaced_paths);
+    cx_list_free(&job->cleared);
     cx_json_free(&job->messages);
     cx_faults_free(&job->withheld);
     cx_faults_free(&job->left);
@@ -95,27 +95,6 @@ void restore_job_close(restore_job *job)
 }
 
 /* ---- names beside a place */
-
-/* "20251123T020000Z-1a2b": sorts by time, and no two runs choose the same. */
-char *restore_make_suffix(void)
-{
-    uint16_t random;
-    CX_AUTO(cx_free) char *id = NULL;
-
-    cx_random(&random, sizeof random);
-    id = cx_backup_id(cx_wall_ms(), "x", "x", random);
-    return cx_format("%.16s-%04x", id, random);
-}
-
-/* Whether restore_make_suffix has made it: beside a folder people keep copies with names like NAME.old-2025 themselves. */
-bool restore_is_suffix(const char *text)
-{
-    const size_t time_size = strlen("20251123T020000Z-");
-    int64_t ignored;
-
-    return strlen(text) == time_size + 4 && text[time_size - 1] == '-' &&
-           cx_backup_id_time(text, &ignored) && strspn(text + time_size, "0123456789abcdef") == 4;
-}
 
 typedef bool each_sibling(const restore_place *place, const char *path, void *arg, cx_err *err);
 
@@ -159,9 +138,10 @@ bool restore_write_mark(const restore_job *job, const restore_place *place, cx_e
 {
     CX_AUTO(cx_free) char *path = cx_path_join(place->inside, restore_mark_name);
     CX_AUTO(cx_json_free)
-    json_t *mark = json_pack("{s:s, s:o, s:o}", "id", job->backup->manifest->id, "stage",
-                             cx_json_text(restore_name(place->stage)), "restored_at",
-                             cx_json_time(cx_wall_ms()));
+    json_t *mark = json_pack(
+        "{s:s, s:o, s:o}", "id",
+        job->backup->manifest != NULL ? job->backup->manifest->id : job->way_back->id, "stage",
+        cx_json_text(restore_name(place->stage)), "restored_at", cx_json_time(cx_wall_ms()));
     CX_AUTO(cx_free) char *line = NULL;
     CX_AUTO(cx_free) char *text = NULL;
 
@@ -249,6 +229,10 @@ static bool make_stage(const restore_job *job, restore_place *place, const char 
     if (!restore_hold_stage(place, stage, err))
         return false;
     place->stage = CX_TAKE(stage);
+
+    CX_AUTO(cx_free) char *named = cx_format("%s.new-%s", place->named, suffix);
+
+    restore_note_stage(job, place, named);
     return cx_sync_folder(parent, err) && restore_write_mark(job, place, err);
 }
 
@@ -283,8 +267,6 @@ bool restore_make_stages(restore_job *job, cx_err *err)
     return true;
 }
 
-/* ---- old copies */
-
 static bool note_path(const restore_place *place, const char *path, void *arg, cx_err *err)
 {
     (void)place, (void)err;
@@ -292,77 +274,15 @@ static bool note_path(const restore_place *place, const char *path, void *arg, c
     return true;
 }
 
-/* Visits the old copies of a place, and those that a merge has put further up. */
-static bool visit_old(const restore_place *place, each_sibling *each, void *arg, cx_err *err)
+bool restore_list_old_of_node(const char *path, cx_list *copies, cx_err *err)
 {
-    const bool is_merge = strcmp(restore_name(place->named), restore_merge_name) == 0;
-    CX_AUTO(cx_free) char *folder = restore_parent(place->named);
-    CX_AUTO(cx_free) char *home = is_merge ? restore_find_old_home(folder, false) : NULL;
+    CX_AUTO(cx_free) char *whole = restore_without_last_slashes(path);
+    CX_AUTO(cx_free) char *merged = cx_path_join(path, restore_merge_name);
+    struct stat info;
 
-    return visit_siblings(place, "old", each, arg, err) &&
-           (home == NULL ||
-            visit_siblings(&(restore_place){.path = home, .named = home}, "old", each, arg, err));
-}
-
-bool restore_list_old(const restore_job *job, cx_list *paths, cx_err *err)
-{
-    for (size_t i = 0; i < job->place_count; i++)
-        if (!visit_old(&job->places[i], note_path, paths, err))
-            return false;
-    return true;
-}
-
-struct discarding {
-    const cx_run *run;
-    size_t count;
-};
-
-static bool discard_old(const restore_place *place, const char *path, void *arg, cx_err *err)
-{
-    struct discarding *discarding = arg;
-    CX_AUTO(cx_free) char *shown = cx_format("%s%s", place->named, path + strlen(place->path));
-
-    return restore_remove_old(discarding->run, path, shown, &discarding->count, err);
-}
-
-/* A merge may have its old files beside the directory. The way there begins at the directory, which may be held. */
-static bool discard_beside(const restore_place *place, struct discarding *discarding, cx_err *err)
-{
-    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
-    CX_AUTO(cx_free) char *path = cx_format("%s/../%s", folder, restore_name(place->merged_into));
-    CX_AUTO(cx_free) char *named = cx_strdup(place->merged_into);
-
-    return visit_siblings(&(restore_place){.path = path, .named = named}, "old", discard_old,
-                          discarding, err);
-}
-
-bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count, cx_err *err)
-{
-    struct discarding discarding = {.run = run};
-    bool done = true;
-
-    if (job->left.total > 0) {
-        cx_remark(
-            run,
-            "the old data is kept, because some of it could not be copied to the new directory");
-        return true;
-    }
-    if (job->lacks_patterns) {
-        cx_remark(run, "the old data is kept: backup.exclude_file could not be read, so it may "
-                       "have files that no backup has");
-        return true;
-    }
-    if (job->backup != NULL &&
-        (restore_count_missing(job->backup) > 0 || job->backup->lost != NULL)) {
-        cx_remark(run, "the old data is kept, because it may have files that the backup lacks");
-        return true;
-    }
-    for (size_t i = 0; i < job->place_count && done; i++)
-        done =
-            visit_old(&job->places[i], discard_old, &discarding, err) &&
-            (!job->places[i].has_old_beside || discard_beside(&job->places[i], &discarding, err));
-    *count = discarding.count;
-    return done;
+    return visit_siblings(&(restore_place){.path = whole}, "old", note_path, copies, err) &&
+           (stat(path, &info) < 0 || !S_ISDIR(info.st_mode) ||
+            visit_siblings(&(restore_place){.path = merged}, "old", note_path, copies, err));
 }
 
 bool restore_node_runs(const cx_config *config, bool *runs, cx_err *err)

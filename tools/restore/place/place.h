@@ -10,9 +10,6 @@
 /* ---- place.c */
 
 void restore_job_close(restore_job *job);
-/* Returns what follows NAME.old- and NAME.new-; caller owns. */
-char *restore_make_suffix(void);
-bool restore_is_suffix(const char *text);
 /* Keeps other restores out of the places. */
 CX_MUST_CHECK bool restore_lock(restore_job *job, cx_err *err);
 /* Sets `earlier` of each place. */
@@ -24,12 +21,8 @@ CX_MUST_CHECK bool restore_write_mark(const restore_job *job, const restore_plac
                                       cx_err *err);
 /* Whether a process has the node's lock. */
 CX_MUST_CHECK bool restore_node_runs(const cx_config *config, bool *runs, cx_err *err);
-/* Paths of what restores have replaced. */
-CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_err *err);
-/* Removes what was replaced, by this run and by earlier ones; not what has backups in it, and nothing
- * when something could not be carried over. */
-CX_MUST_CHECK bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count,
-                                       cx_err *err);
+/* Adds the old copies of one of the node's own directories or files. The node's user may have made them, who keeps no notes. */
+CX_MUST_CHECK bool restore_list_old_of_node(const char *path, cx_list *copies, cx_err *err);
 
 /* ---- safe_parent.c */
 
@@ -50,10 +43,13 @@ CX_MUST_CHECK bool restore_swap(restore_job *job, cx_err *err);
 /* ---- merge.c */
 
 /* Moves the stage's entries into place. Other files stay, except in a restore of a whole service or component: there they
- * join the replaced files, unless the description excludes them or they are mounted. With --exact, those of job->added do. */
-CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);
+ * join the replaced files, unless the description excludes them or they are mounted. With --exact, those of job->added do.
+ * For a take-back, the entries come from the open directory `source` (else -1), and the paths in `removed` (may be NULL) go first. */
+CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, int source,
+                                 const cx_list *removed, cx_err *err);
+/* Whether root would open a closed file or directory to another user, by giving it the owner and mode of `wanted`. */
+bool restore_would_open(const struct stat *live, const struct stat *wanted);
 typedef bool restore_visit(void *arg, restore_place *place, const char *path, cx_err *err);
-
 /* If that merge moves newer files away: visits each file that it would move or replace, by its path in the backup. */
 CX_MUST_CHECK bool restore_visit_newer(restore_job *job, restore_place *place, restore_visit *visit,
                                        void *arg, cx_err *err);

@@ -298,8 +298,7 @@ bool restore_find_present(restore_job *job, cx_err *err)
     if (restore_is_of_node(job))
         return true;
     restore_track_entries(&job->present, job->backup->index.count);
-    if (!restore_find_earlier(job, err) || !restore_check_earlier(job, err) ||
-        !search_in_place(job, RESTORE_TO_FETCH, err))
+    if (!restore_find_earlier(job, err) || !search_in_place(job, RESTORE_TO_FETCH, err))
         return false;
 
     CX_AUTO(close_search) struct search search = {.job = job, .finds = RESTORE_IN_EARLIER};
@@ -355,4 +354,24 @@ bool restore_adjust_present(restore_job *job, cx_err *err)
         if (search.extracts[i] != NULL)
             restore_note_faults(job, search.extracts[i]);
     return true;
+}
+
+void restore_list_replaced(restore_job *job)
+{
+    const cx_content_index *index = &job->backup->index;
+    cx_list *paths = &job->replaced_paths;
+
+    cx_list_free(paths);
+    for (size_t i = 0; i < index->count && paths->count < RESTORE_REMARKS_MAX; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+
+        if (entry->kind == CX_TAR_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
+            !restore_wants(job, entry->path) || restore_is_unchanged(&job->present, entry->path))
+            continue;
+
+        CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
+
+        if (cx_exists(path))
+            cx_list_add(paths, path);
+    }
 }

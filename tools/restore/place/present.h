@@ -12,3 +12,5 @@ CX_MUST_CHECK bool restore_find_present(restore_job *job, cx_err *err);
 CX_MUST_CHECK bool restore_recheck_present(restore_job *job, cx_err *err);
 /* Gives the files that stay the owner, mode and time of the backup. */
 CX_MUST_CHECK bool restore_adjust_present(restore_job *job, cx_err *err);
+/* Lists the first files that a job in place is going to replace, once they are compared and the held ones are spared. */
+void restore_list_replaced(restore_job *job);

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/io.h"
@@ -55,12 +55,13 @@ static bool swap_journals(const restore_place *place, const char *from, const ch
 }
 
 /* The old file keeps a second name until the new one has its place. */
-static bool swap_file(restore_place *place, const char *old, cx_err *err)
+static bool swap_file(const restore_job *job, restore_place *place, const char *old, cx_err *err)
 {
     CX_AUTO(cx_free) char *from = cx_path_join(place->inside, restore_name(place->path));
 
     if (place->existed && link(place->path, old) < 0)
         return cx_fail_errno(err, "link %s to %s", place->path, old);
+    restore_note_old(job, place); /* a kill must not hide it */
     if (cx_snapshot_is_database(AT_FDCWD, from) && !swap_journals(place, from, old, err))
         return false;
     return sync_parent(place->path, err) && move_path(from, place->path, err) &&
@@ -89,15 +90,15 @@ static bool swap_folder(restore_place *place, const char *old, cx_err *err)
 
 static bool swap_place(const restore_job *job, restore_place *place, cx_err *err)
 {
-    const char *suffix = place->stage + strlen(place->path) + strlen(".new-");
+    const char *suffix = restore_suffix_of(place);
     CX_AUTO(cx_free) char *old = cx_format("%s.old-%s", place->path, suffix);
 
     place->existed = cx_exists(place->path);
     if (place->existed && job->target != NULL)
         return cx_fail(err, CX_EXISTS, "%s was made during the restore", place->named);
-    if (place->is_file ? !swap_file(place, old, err) : !swap_folder(place, old, err))
-        return false;
     place->old = place->existed ? cx_format("%s.old-%s", place->named, suffix) : NULL;
+    if (place->is_file ? !swap_file(job, place, old, err) : !swap_folder(place, old, err))
+        return false;
     cx_free(&place->stage);
     /* A node's data remembers where it came from; elsewhere the mark has done its work. */
     if (!place->is_data && !place->is_file) {
@@ -129,17 +130,25 @@ bool restore_swap(restore_job *job, cx_err *err)
             (is_exchanged && !place->is_file && !restore_hand_over(job, place, err)))
             return false;
     }
+    if (job->glob != NULL && restore_is_in_place(job))
+        restore_list_replaced(job);
+    job->has_changed = true;
     if (!restore_adjust_present(job, err))
         return false;
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
-        const bool is_done =
-            !place->is_used || (place->merged_into != NULL ? restore_merge(job, place, err)
-                                                           : swap_place(job, place, err));
+        const bool is_done = !place->is_used ||
+                             (place->merged_into != NULL ? restore_merge(job, place, -1, NULL, err)
+                                                         : swap_place(job, place, err));
 
         restore_note_old(job, place);
         if (!is_done)
             return false;
     }
+
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    job->swapped_ns = now.tv_sec * 1000000000LL + now.tv_nsec;
     return true;
 }

@@ -31,7 +31,7 @@ static void close_step(struct step *step)
 }
 
 /* A copy of a loader, or a command that hides the variables from it, would take `prepare` for a whole load. */
-static bool knows_steps(const json_t *stream)
+bool restore_knows_steps(const json_t *stream)
 {
     const json_t *words = json_object_get(stream, "load");
     const char *first = json_string_value(json_array_get(words, 0)) ?: "";
@@ -66,8 +66,10 @@ static void list_variables(const json_t *database, const struct step *step, cx_l
     cx_list_take(env, cx_format("CX_SUFFIX=%s", step->suffix ?: ""));
     cx_list_add(env, "CX_STARTS_UNITS");
     cx_list_add(env, "CX_ONLY_NEW");
-    cx_list_add(env, json_is_true(json_object_get(database, "discards_old")) ? "CX_DISCARD_OLD=own"
-                                                                             : "CX_DISCARD_OLD");
+    cx_list_add(env,
+                step->scratch != NULL && json_is_true(json_object_get(database, "discards_old"))
+                    ? "CX_DISCARD_OLD=1"
+                    : "CX_DISCARD_OLD");
     restore_pass_search_path(json_is_true(json_object_get(database, "with_search_path")), env);
 }
 
@@ -88,7 +90,7 @@ static bool run_loader(const cx_run *run, const cx_config *config, const json_t 
     if (!cx_service_find(config, cx_json_text_or_empty(database, "service"), &service, err))
         return false;
     stream = json_object_get(restore_streams_of(service), name);
-    if (!knows_steps(stream))
+    if (!restore_knows_steps(stream))
         return cx_fail(err, CX_USAGE, "the `load` of %s is not cx's own loader by itself", name) ||
                cx_hint(err, "restore this database in a call of its own");
     list_variables(database, step, &env);
@@ -126,66 +128,56 @@ static bool take_step(const cx_run *run, const cx_config *config, const json_t *
            cx_wrap(err, "the database %s", cx_json_text_or_empty(database, "name"));
 }
 
+void restore_list_dumps(const restore_job *job, const char *scratch, json_t *databases)
+{
+    const char *wanted = job->database.name ?: "", *name;
+    int server_size = 0; /* of 17/main/ before the name */
+    json_t *stream;
+
+    (void)sscanf(wanted, "%*[0-9]/%*[^/]/%n", &server_size);
+    json_object_foreach (restore_streams_of(job->service), name, stream) {
+        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
+
+        if (cx_exists(path) && json_object_get(stream, "load") != NULL)
+            json_array_append_new(
+                databases,
+                json_pack("{s:o, s:s, s:s, s:b, s:b, s:b}", "name",
+                          cx_json_text(wanted + server_size), "service",
+                          cx_json_text_or_empty(job->service, "service"), "stream", name,
+                          "with_search_path", job->uses_search_path, "discards_old",
+                          job->discards_old, "is_foreign", !restore_knows_steps(stream)));
+    }
+}
+
 bool restore_prepare_database(const cx_run *run, const restore_job *job, const char *scratch,
                               json_t *database, cx_err *err)
 {
     CX_AUTO(close_step)
     struct step step = {"prepare", scratch, .progress_kind = job->progress_kind};
-    const char *name;
-    json_t *stream;
-    int server_size = 0; /* of 17/main/ before the name */
 
-    (void)sscanf(job->database.name, "%*[0-9]/%*[^/]/%n", &server_size);
-    json_object_update_new(database,
-                           json_pack("{s:o, s:s, s:b}", "name",
-                                     cx_json_text(job->database.name + server_size), "service",
-                                     cx_json_text_or_empty(job->service, "service"),
-                                     "with_search_path", job->uses_search_path));
-    json_object_foreach (restore_streams_of(job->service), name, stream) {
-        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
-
-        if (cx_exists(path))
-            json_object_set_new(database, "stream", json_string(name));
-    }
-    if (!take_step(run, job->config, database, &step, err))
-        return false;
-    json_object_set_new(database, "server", cx_json_text((const char *)step.answer.data));
-    json_object_set_new(database, "discards_old", json_boolean(job->discards_old));
-    return true;
+    return take_step(run, job->config, database, &step, err) &&
+           json_object_set_new(database, "server", cx_json_text((const char *)step.answer.data)) ==
+               0;
 }
 
-void restore_drop_database(const cx_run *run, const cx_config *config, const json_t *database)
+const char *restore_suffix_for(const json_t *database)
 {
-    CX_AUTO(close_step) struct step step = {.name = "drop"};
-    cx_err err;
-
-    if (!take_step(run, config, database, &step, &err))
-        cx_remark(run, "a copy named cx_side_… may be left: %s", err.message);
+    return json_is_true(json_object_get(database, "is_kept"))
+               ? ""
+               : cx_json_text_or_empty(database, "suffix");
 }
 
-bool restore_switch_database(const cx_run *run, const cx_config *config, const json_t *database,
-                             const char *scratch, const char *suffix, cx_err *err)
+bool restore_take_step(const cx_run *run, const cx_config *config, json_t *database,
+                       const char *name, const char *scratch, cx_err *err)
 {
-    CX_AUTO(close_step) struct step step = {"switch", scratch, .suffix = suffix};
-
-    return take_step(run, config, database, &step, err);
-}
-
-bool restore_find_kept_database(const cx_run *run, const cx_config *config, const json_t *database,
-                                bool *is_kept, cx_err *err)
-{
-    CX_AUTO(close_step) struct step step = {.name = "look"};
+    CX_AUTO(close_step)
+    struct step step = {name, scratch,
+                        .suffix = scratch != NULL ? restore_suffix_for(database) : NULL};
 
     if (!take_step(run, config, database, &step, err))
         return false;
-    *is_kept = strcmp((const char *)step.answer.data, "kept") == 0;
+    if (strcmp(name, "look") == 0)
+        json_object_set_new(database, "is_kept",
+                            json_boolean(strcmp((const char *)step.answer.data, "kept") == 0));
     return true;
-}
-
-bool restore_take_database_back(const cx_run *run, const cx_config *config, const json_t *database,
-                                cx_err *err)
-{
-    CX_AUTO(close_step) struct step step = {.name = "back"};
-
-    return take_step(run, config, database, &step, err);
 }

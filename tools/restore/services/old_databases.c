@@ -6,6 +6,7 @@
 #include "base/proc.h"
 #include "config/share.h"
 #include "service/notes.h"
+#include "service/restores.h"
 #include "service/service_command.h"
 
 enum { OUTPUT_MAX = 1024 * 1024, LIST_MS = 60 * 1000, DISCARD_MS = 3600 * 1000, LOCK_MS = 60000 };
@@ -13,6 +14,7 @@ enum { OUTPUT_MAX = 1024 * 1024, LIST_MS = 60 * 1000, DISCARD_MS = 3600 * 1000, 
 struct survey {
     const cx_run *run;
     const cx_config *config;
+    restore_is_named *is_named;
     bool discards;
     json_t *databases, *not_asked;
     size_t discarded;
@@ -47,13 +49,14 @@ static json_t *make_command(const json_t *stream, const char *verb)
 
 /* Adds to `found` what the command prints, also if it then fails. */
 static bool ask(const struct survey *survey, const json_t *service, json_t *stream,
-                const char *verb, json_t *found, cx_err *err)
+                const char *verb, const char *only, json_t *found, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *asking = json_copy(stream);
     CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     const int64_t limit_ms = strcmp(verb, "list") == 0 ? LIST_MS : DISCARD_MS;
 
+    cx_list_take(&env, cx_format("CX_ONLY=%s", only));
     json_object_set_new(asking, "load", make_command(stream, verb));
     if (!cx_service_stream_command(service, asking, "load", survey->config->node_id, &argv, &env,
                                    err) ||
@@ -92,10 +95,24 @@ static bool is_known(const struct survey *survey, const json_t *database)
     return false;
 }
 
+/* A note of 0.7.0 names no databases. */
+static bool is_unfinished(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_json_free) json_t *notes = cx_restores_unfinished(config);
+    const json_t *note;
+    size_t at;
+
+    json_array_foreach (notes, at, note)
+        if (json_object_get(note, "databases") == NULL ||
+            cx_json_find(json_object_get(note, "databases"), "service", service) != NULL)
+            return true;
+    return false;
+}
+
 static bool visit_stream(struct survey *survey, const json_t *service, json_t *stream, cx_err *err)
 {
     const char *name = cx_json_text_or_empty(service, "service");
-    const size_t earlier = json_array_size(survey->databases);
+    bool is_spared = false;
     const bool discards = survey->discards && !survey->run->dry_run;
     CX_AUTO(cx_json_free) json_t *found = json_array();
     CX_AUTO(cx_fd_close) int lock_fd = -1;
@@ -106,19 +123,22 @@ static bool visit_stream(struct survey *survey, const json_t *service, json_t *s
     if (discards && !cx_service_lock_data(survey->config, name, LOCK_MS, &lock_fd, err))
         return false;
 
-    const bool is_listed = ask(survey, service, stream, "list", found, err);
+    const bool is_listed = ask(survey, service, stream, "list", "", found, err);
 
     json_array_foreach (found, at, database) {
         json_object_set_new(database, "service", cx_json_text(name));
-        if (!is_known(survey, database))
-            json_array_append(survey->databases, database);
+        if (is_known(survey, database) || !survey->is_named(survey->run, database))
+            continue;
+        json_array_append(survey->databases, database);
+        if (survey->discards && is_unfinished(survey->config, name))
+            is_spared = true;
+        else if (discards && !ask(survey, service, stream, "discard",
+                                  cx_json_text_or_empty(database, "name"), NULL, err))
+            return false;
+        else
+            survey->discarded += survey->discards;
     }
-    if (discards && json_array_size(found) > 0 &&
-        !ask(survey, service, stream, "discard", found, err))
-        return false;
-    if (survey->discards)
-        survey->discarded += json_array_size(survey->databases) - earlier;
-    return is_listed;
+    return is_spared ? cx_fail(err, CX_BUSY, "a restore of it has not ended") : is_listed;
 }
 
 static void note_not_asked(struct survey *survey, const char *service, const cx_err *why)
@@ -128,10 +148,11 @@ static void note_not_asked(struct survey *survey, const char *service, const cx_
                                     cx_json_text(why->message)));
 }
 
-bool restore_add_old_databases(const cx_run *run, const cx_config *config, bool discards,
-                               json_t *result, cx_err *err)
+bool restore_add_old_databases(const cx_run *run, const cx_config *config,
+                               restore_is_named *is_named, bool discards, json_t *result,
+                               cx_err *err)
 {
-    struct survey survey = {run, config, discards, json_array(), json_array(), 0};
+    struct survey survey = {run, config, is_named, discards, json_array(), json_array(), 0};
     CX_AUTO(cx_json_free) json_t *services = NULL;
     json_t *service, *stream;
     const char *name;

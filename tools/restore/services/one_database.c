@@ -60,26 +60,6 @@ bool restore_list_database_services(const cx_config *config, cx_list *names, cx_
     return true;
 }
 
-bool restore_find_database_service(const cx_config *config, char **name, cx_err *err)
-{
-    CX_AUTO(cx_list_free) cx_list services = {0};
-    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
-    size_t count;
-
-    if (!restore_list_database_services(config, &services, err))
-        return false;
-    for (count = 0; count < services.count; count++)
-        cx_buffer_addf(&names, "%s%s", count > 0 ? ", " : "", services.items[count]);
-    if (count == 0)
-        return cx_fail(err, CX_NOT_FOUND,
-                       "no service of this host has a dump of PostgreSQL, MariaDB or MySQL");
-    if (count > 1)
-        return cx_fail(err, CX_USAGE, "--database needs a --service: one of %.300s",
-                       (const char *)names.data);
-    *name = cx_buffer_take_text(&names);
-    return true;
-}
-
 struct cut {
     int dump_fd, part_fd;
     cx_progress progress;

@@ -9,8 +9,6 @@ CX_MUST_CHECK bool restore_check_database_name(const char *option, const char *n
                                                size_t more_bytes, cx_err *err);
 CX_MUST_CHECK bool restore_list_database_services(const cx_config *config, cx_list *names,
                                                   cx_err *err);
-/* Finds the host's only service that has dumps of databases; caller owns. */
-CX_MUST_CHECK bool restore_find_database_service(const cx_config *config, char **name, cx_err *err);
 /* Leaves of the fetched streams only job->database. */
 CX_MUST_CHECK bool restore_pick_database(const cx_run *run, const restore_job *job,
                                          const char *scratch, cx_err *err);

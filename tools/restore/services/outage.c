@@ -1,5 +1,6 @@
 #include "outage.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -11,8 +12,14 @@
 #include "cli/terminal.h"
 #include "config/share.h"
 #include "service/notes.h"
+#include "service/restores.h"
 
-enum { OUTPUT_MAX = 4 * 1024 * 1024, QUIET_MS = 15 * 60 * 1000, ANSWER_SIZE = 64 };
+enum {
+    OUTPUT_MAX = 4 * 1024 * 1024,
+    QUIET_MS = 15 * 60 * 1000,
+    ANSWER_SIZE = 64,
+    LOCK_MS = 60 * 1000
+};
 
 /* Runs a command of restore-users. answer (may be NULL) gets a new reference. */
 static bool call_script(const char *command, const json_t *question, json_t **answer,
@@ -48,39 +55,91 @@ static char *list_names(const json_t *users)
     return cx_buffer_take_text(&names);
 }
 
-/* ---- the note */
-
-bool restore_outage_save(restore_outage *outage, cx_err *err)
+static const cx_config *config_of(const restore_outage *outage)
 {
-    return outage->note == NULL ||
-           cx_note_write(outage->config, CX_RESTORE_NOTE, "", outage->note, false, err);
+    return outage->way_back.config;
 }
 
-bool restore_outage_open(restore_outage *outage, const char *command, cx_err *err)
-{
-    CX_AUTO(cx_free) char *id = restore_make_suffix();
+/* ---- the note */
 
+static bool is_noted(const restore_outage *outage)
+{
+    return outage->way_back.claim_fd >= 0 && json_object_get(outage->note, "paths") != NULL;
+}
+
+static char *name_hold(const restore_outage *outage, const char *id)
+{
+    CX_AUTO(cx_free) char *name = cx_format("cx-restore.%s", id);
+
+    return cx_note_path(config_of(outage), name, ".hold");
+}
+
+static bool save_note(const restore_outage *outage, cx_err *err)
+{
+    CX_AUTO(cx_free) char *name = cx_restore_note_name(outage->way_back.id);
+
+    return !is_noted(outage) ||
+           (cx_note_write(config_of(outage), name, "", outage->note, true, err) &&
+            cx_replace(outage->hold, 0644, cx_bytes_of(""), err));
+}
+
+/* A note of 0.7.0 has --stop-users at the end of each command. */
+static bool has_command(const json_t *note, const char *command)
+{
+    CX_AUTO(cx_free) char *longer = cx_format("%s --stop-users", command);
+
+    return cx_json_has_text(note, "command", command) || cx_json_has_text(note, "command", longer);
+}
+
+/* A terminal that closes ends the restore as Ctrl-C does, so that it clears up. */
+static void catch_hangup(void)
+{
+    struct sigaction action;
+
+    if (sigaction(SIGHUP, NULL, &action) == 0 && action.sa_handler != SIG_IGN &&
+        sigaction(SIGTERM, NULL, &action) == 0)
+        sigaction(SIGHUP, &action, NULL);
+}
+
+bool restore_outage_open(restore_outage *outage, const char *id, const char *command,
+                         restore_covers *covers, const void *arg, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *notes =
+        config_of(outage)->path[0] != '\0' ? cx_restores_unfinished(config_of(outage)) : NULL;
+    json_t *note;
+    size_t at;
+
+    catch_hangup();
+    outage->is_asked &= !outage->run->dry_run && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
     outage->users = json_array();
     outage->locks = json_array();
-    if (outage->config->path[0] == '\0' || outage->run->dry_run)
-        return true;
-    if (!cx_service_lock_data(outage->config, "cx-restore", 0, &outage->lock_fd, err)) {
-        if (err->code == CX_BUSY)
+    outage->earlier = json_array();
+    json_array_foreach (notes, at, note) {
+        const bool is_same = has_command(note, command);
+
+        if (!is_same && !(covers != NULL ? covers(note, arg) : cx_json_has_text(note, "id", id)))
+            continue;
+        if (json_is_true(json_object_get(note, "is_at_work")))
             return cx_fail(err, CX_BUSY, "another restore is at work");
-        if (outage->may_stop && geteuid() == 0)
-            return cx_hint(err, "a restore notes there what it stops; nothing was restored");
-        cx_remark(outage->run, "nothing is stopped, and no command takes this restore back: %s",
-                  err->message);
-        return true;
+        if (cx_json_int_or_zero(note, "version") != 1)
+            return cx_fail(err, CX_INVALID, "a later release of cx has not ended its restore");
+        json_array_append(outage->earlier, note);
+        if (id != NULL || strstr(cx_json_text_or_empty(note, "command"), " --take-back ") != NULL)
+            continue;
+        id = cx_json_text_or_empty(note, "id");
+        outage->is_resumed = is_same;
     }
-    outage->earlier = cx_note_read(outage->config, CX_RESTORE_NOTE, "");
-    if (outage->earlier != NULL && cx_json_int_or_zero(outage->earlier, "version") != 1)
-        return cx_fail(err, CX_INVALID, "a later release of cx has not ended its restore");
-    outage->is_resumed = cx_json_has_text(outage->earlier, "command", command);
-    outage->note = outage->is_resumed ? json_copy(outage->earlier)
-                                      : json_pack("{s:i, s:o, s:s, s:O*}", "version", 1, "command",
-                                                  cx_json_text(command), "id", id, "stopped",
-                                                  json_object_get(outage->earlier, "stopped"));
+    if (outage->run->dry_run)
+        outage->way_back.id = cx_strdup(id ?: "");
+    else if (!restore_way_back_open(&outage->way_back, id, &outage->no_notes, err))
+        return false;
+
+    CX_AUTO(cx_free) char *take_back = restore_way_back_command(outage->way_back.id);
+
+    outage->hold = name_hold(outage, outage->way_back.id);
+    outage->note = json_pack("{s:i, s:s, s:o, s:s}", "version", 1, "id", outage->way_back.id,
+                             "command", cx_json_text(command), "take_back", take_back);
     return true;
 }
 
@@ -92,55 +151,67 @@ static void release_backups(restore_outage *outage)
     json_array_foreach (outage->locks, at, fd)
         close((int)json_integer_value(fd));
     json_array_clear(outage->locks);
+    cx_fd_close(&outage->lock_fd);
 }
 
-/* A restore that has changed nothing leaves the note as it has found it. */
 void restore_outage_close(restore_outage *outage)
 {
-    CX_AUTO(cx_free) char *path = cx_note_path(outage->config, CX_RESTORE_NOTE, "");
-    cx_err ignored; /* the next restore then starts what runs already */
-
-    if (outage->note != NULL && !outage->keeps_note)
-        (void)!(outage->earlier != NULL ? cx_note_write(outage->config, CX_RESTORE_NOTE, "",
-                                                        outage->earlier, false, &ignored)
-                                        : cx_remove_file(path, &ignored));
     release_backups(outage);
     cx_json_free(&outage->locks);
     cx_json_free(&outage->users);
     cx_json_free(&outage->note);
     cx_json_free(&outage->earlier);
-    cx_fd_close(&outage->lock_fd);
+    cx_free(&outage->hold);
+    restore_way_back_close(&outage->way_back);
 }
 
 /* ---- before */
 
-bool restore_can_ask(const cx_run *run)
+static void add_users(restore_outage *outage, const json_t *users)
 {
-    return !run->dry_run && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+    json_t *user;
+    size_t at;
+
+    json_array_foreach (users, at, user)
+        if (cx_json_find(outage->users, "name", cx_json_text_or_empty(user, "name")) == NULL)
+            json_array_append(outage->users, user);
 }
 
 bool restore_outage_find(restore_outage *outage, const json_t *scope, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *found = NULL;
-    json_t *user;
+    const json_t *note;
     size_t at;
 
-    json_array_extend(outage->users, json_object_get(outage->note, "stopped"));
-    if ((outage->note == NULL && !outage->run->dry_run) || geteuid() != 0 ||
-        outage->config->path[0] == '\0')
-        return true;
-    if (!call_script("find", scope, &found, outage->config, err))
-        return false;
-    json_array_foreach (found, at, user)
-        if (cx_json_find(outage->users, "name", cx_json_text_or_empty(user, "name")) != NULL)
-            json_array_remove(found, at--);
-    if (outage->may_stop) {
-        json_array_extend(outage->users, found);
-    } else if (json_array_size(found) > 0) {
-        CX_AUTO(cx_free) char *names = list_names(found);
-
-        cx_remark(outage->run, "only with --stop-users are these stopped and started: %s", names);
+    if (outage->way_back.claim_fd >= 0 &&
+        !cx_service_lock_data(config_of(outage), "cx-restore", LOCK_MS, &outage->lock_fd, err)) {
+        if (err->code == CX_BUSY)
+            return cx_fail(err, CX_BUSY, "another restore is at work");
+        outage->no_notes = *err;
+        cx_fd_close(&outage->way_back.claim_fd);
     }
+    json_array_foreach (outage->earlier, at, note)
+        add_users(outage, json_object_get(note, "stopped"));
+    if (scope == NULL || geteuid() != 0 || config_of(outage)->path[0] == '\0')
+        return true;
+    if (!call_script("find", scope, &found, config_of(outage), err))
+        return false;
+
+    CX_AUTO(cx_free) char *names = list_names(found);
+
+    if (outage->may_stop)
+        add_users(outage, found);
+    else if (json_array_size(found) > 0)
+        cx_remark(outage->run, "these use the data, and are not stopped: %s", names);
+    return true;
+}
+
+bool restore_outage_allow(const restore_outage *outage, const char *reason, cx_err *err)
+{
+    if (!outage->has_consent && !outage->is_asked && !outage->run->dry_run)
+        return cx_fail(err, CX_USAGE, "this restore could not be taken back: %s", reason) ||
+               cx_hint(err, "add --yes; nothing was restored");
+    cx_remark(outage->run, "no command takes this restore back: %s", reason);
     return true;
 }
 
@@ -172,75 +243,100 @@ bool restore_outage_confirm(const restore_outage *outage, const char *plan, cx_e
 
 /* ---- the stop and the start */
 
-bool restore_outage_begin(restore_outage *outage, const cx_list *services, cx_err *err)
+static bool switch_users(const restore_outage *outage, const char *verb, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *question =
+        json_pack("{s:O, s:o}", "users", outage->users, "hold", cx_json_text(outage->hold));
+
+    return json_array_size(outage->users) == 0 ||
+           call_script(verb, question, NULL, config_of(outage), err);
+}
+
+/* Their users are in the new note. A record that the restore does not go on with no longer fits the data. */
+static bool drop_earlier(const restore_outage *outage, cx_err *err)
+{
+    CX_AUTO(cx_free) char *own = cx_restore_note_name(outage->way_back.id);
+    const json_t *note;
+    size_t at;
+
+    json_array_foreach (outage->earlier, at, note) {
+        const char *id = cx_json_text_or_empty(note, "id");
+        CX_AUTO(cx_free) char *hold = name_hold(outage, id);
+        CX_AUTO(cx_free)
+        char *path = cx_note_path(config_of(outage), cx_json_text_or_empty(note, "file"), "");
+
+        if ((strcmp(id, outage->way_back.id) != 0 &&
+             !(cx_remove_file(hold, err) && restore_way_back_remove(config_of(outage), id, err))) ||
+            (!cx_json_has_text(note, "file", own) && !cx_remove_file(path, err)))
+            return false;
+    }
+    return true;
+}
+
+bool restore_outage_begin(restore_outage *outage, const json_t *services, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = list_names(outage->users);
+    const json_t *service;
+    size_t at;
 
-    if (outage->note == NULL)
-        return true;
-    for (size_t i = 0; i < services->count; i++) {
+    json_array_foreach (services, at, service) {
         int fd = -1;
 
-        if (!restore_await_backup(outage->run, outage->config, services->items[i], &fd, err))
+        if (!restore_await_backup(outage->run, config_of(outage), json_string_value(service), &fd,
+                                  err))
             return false;
         if (fd >= 0)
             json_array_append_new(outage->locks, json_integer(fd));
     }
-    json_object_set_new(outage->note, "has_begun", json_true());
+    signal(SIGHUP, SIG_IGN); /* a switch that has begun is better ended */
     json_object_set(outage->note, "stopped", outage->users);
-    if (json_array_size(outage->users) == 0)
-        return restore_outage_save(outage, err);
-    json_object_set_new(outage->note, "quiet_until", cx_json_time(cx_wall_ms() + QUIET_MS));
-    if (!restore_outage_save(outage, err))
-        return false;
-    cx_remark(outage->run, "stopping %s. If this is cut off, the same command goes on", names);
-    outage->stopped_ms = cx_now_ms();
-    return call_script("stop", outage->users, NULL, outage->config, err) ||
+    if (json_array_size(outage->users) > 0) {
+        json_object_set_new(outage->note, "quiet_until", cx_json_time(cx_wall_ms() + QUIET_MS));
+        cx_remark(outage->run, "stopping %s. If this is cut off, the same command goes on", names);
+        outage->stopped_ms = cx_now_ms();
+    }
+    return (save_note(outage, err) && switch_users(outage, "stop", err) &&
+            (!is_noted(outage) || drop_earlier(outage, err))) ||
            restore_outage_fail(outage, false, err);
-}
-
-static bool start_users(restore_outage *outage)
-{
-    cx_err err;
-
-    if (json_array_size(outage->users) == 0 ||
-        call_script("start", outage->users, NULL, outage->config, &err))
-        return true;
-    cx_remark(outage->run, "%s", err.message);
-    return false;
 }
 
 bool restore_outage_fail(restore_outage *outage, bool has_changed, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = list_names(outage->users);
-    cx_err ignored;
+    cx_err ignored; /* the note then stays, and tells of the restore */
 
-    /* An application must not run on data of two times. */
-    outage->keeps_note = has_changed ||
-                         json_is_true(json_object_get(outage->earlier, "has_begun")) ||
-                         !start_users(outage);
-    if (!outage->keeps_note || outage->note == NULL)
+    if (!has_changed && json_array_size(outage->earlier) == 0) {
+        (void)!restore_outage_end(outage, &ignored);
         return false;
-    json_object_del(outage->note, "quiet_until");
-    (void)!restore_outage_save(outage, &ignored);
-    if (json_array_size(outage->users) == 0)
-        return cx_hint(err, "the restore is done in part; the same command ends it");
-    cx_remark(outage->run, "these stay stopped: %s", names);
-    return cx_hint(err, "the same command ends the restore, and starts %s", names);
+    }
+    /* An application must not run on data of two times. */
+    if (json_array_size(outage->users) > 0)
+        cx_remark(outage->run, "these stay stopped: %s", names);
+    if (is_noted(outage) && save_note(outage, &ignored) &&
+        !cx_json_has_text(outage->note, "command",
+                          cx_json_text_or_empty(outage->note, "take_back")))
+        cx_remark(outage->run, "to take this restore back: %s",
+                  cx_json_text_or_empty(outage->note, "take_back"));
+    return err->hint[0] == '\0' &&
+           cx_hint(err, "the restore is done in part; the same command ends it");
 }
 
 bool restore_outage_end(restore_outage *outage, cx_err *err)
 {
-    (void)start_users(outage);
+    CX_AUTO(cx_free) char *name = cx_restore_note_name(outage->way_back.id);
+    CX_AUTO(cx_free) char *path = cx_note_path(config_of(outage), name, "");
+
+    if (is_noted(outage) && !cx_remove_file(outage->hold, err))
+        return false;
+    if (!switch_users(outage, "start", err))
+        cx_remark(outage->run, "%s", err->message);
     if (outage->stopped_ms > 0)
         outage->duration_ms = cx_now_ms() - outage->stopped_ms;
+    if (is_noted(outage) && !cx_remove_file(path, err))
+        return false;
     release_backups(outage);
-    cx_json_free(&outage->earlier);
-    if (outage->note == NULL)
-        return true;
-    json_object_del(outage->note, "quiet_until"); /* it would make every check pass */
-    json_object_del(outage->note, "stopped");
-    return restore_outage_save(outage, err);
+    return true;
 }
 
 /* ---- the verdict */
@@ -259,7 +355,7 @@ bool restore_outage_judge(restore_outage *outage, json_t *worked, bool demands_n
     json_array_foreach (outage->users, at, item)
         json_array_append(names, json_object_get(item, "name"));
     json_object_set_new(document, "stopped", names);
-    if (outage->note == NULL || geteuid() != 0)
+    if (outage->run->dry_run || config_of(outage)->path[0] == '\0' || geteuid() != 0)
         return true;
     if (json_array_size(names) > 0) {
         json_object_set_new(document, "started", json_true());
@@ -267,7 +363,7 @@ bool restore_outage_judge(restore_outage *outage, json_t *worked, bool demands_n
                             cx_json_figure((double)outage->duration_ms / 1000));
         cx_remark(outage->run, "started again; asking the sites and checks");
     }
-    if (!call_script("judge", question, &verdict, outage->config, &err))
+    if (!call_script("judge", question, &verdict, config_of(outage), &err))
         verdict = json_pack("[{s:s, s:o, s:b, s:b}]", "name", "the sites and checks", "message",
                             cx_json_text(err.message), "is_ok", false, "is_demanded", true);
     json_array_foreach (verdict, at, item)

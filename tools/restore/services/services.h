@@ -11,6 +11,8 @@ typedef struct restore_services {
     const char *stop_command;
     const char *start_command;
     bool no_services;
+    const char *hold;   /* the file that keeps the units from starting (outage.h); may be NULL */
+    bool stays_stopped; /* after a failure: an earlier restore has left the data mixed */
 } restore_services;
 
 #define RESTORE_SERVICE_OPTIONS(type, field)                                                     \
@@ -31,13 +33,23 @@ CX_MUST_CHECK bool restore_start(const cx_run *run, const cx_config *config,
 
 /* ---- units.c */
 
+typedef enum restore_service_step {
+    RESTORE_STOP,
+    RESTORE_STOP_APPLICATION,
+    RESTORE_START_DATABASES,
+    RESTORE_START,
+} restore_service_step;
+
+CX_MUST_CHECK bool restore_switch_service(const cx_run *run, const json_t *service,
+                                          const restore_services *services,
+                                          restore_service_step step, cx_err *err);
 /* Takes over the directory of a fetch of this backup's streams that was cut off, or makes a new one. */
 CX_MUST_CHECK bool restore_open_dumps(const restore_job *job, cx_scratch *scratch, cx_err *err);
 /* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. */
 CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *err);
 /* Stops the service, puts the stages in place if `swaps`, gives each fetched stream (scratch may be NULL) to its `load` while
  * only the database runs, and starts the service. Adds the streams' names to `loaded`. After a failed load the application
- * stays stopped; after an earlier failure it is started again. */
+ * stays stopped. It is started again only if nothing has changed. */
 CX_MUST_CHECK bool restore_replace_service(const cx_run *run, restore_job *job,
                                            const restore_services *services, bool swaps,
                                            const char *scratch, json_t *loaded, cx_err *err);

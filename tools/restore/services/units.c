@@ -9,8 +9,9 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "database_steps.h"
+#include "restore/place/old.h"
 #include "service/service_command.h"
-#include "services.h"
 
 enum {
     UNIT_TIMEOUT_MS = 300 * 1000,
@@ -140,21 +141,27 @@ static bool switch_units(const cx_run *run, const restore_services *services, co
 /* One restore of a service. */
 struct order {
     const cx_run *run;
-    const restore_job *job;
+    const json_t *service;
     const restore_services *services;
-    const cx_list *units;
+    restore_job *job; /* NULL in a take-back */
+    cx_list units;
     bool is_started; /* all of the service */
 };
+
+static void close_order(struct order *order)
+{
+    cx_list_free(&order->units);
+}
 
 static void list_units(const struct order *order, bool with_databases, cx_list *units)
 {
     CX_AUTO(cx_list_free) cx_list spared = {0};
 
     if (!with_databases)
-        list_databases(order->job->service, &spared);
-    for (size_t i = 0; i < order->units->count; i++)
-        if (!cx_list_has(&spared, order->units->items[i]))
-            cx_list_add(units, order->units->items[i]);
+        list_databases(order->service, &spared);
+    for (size_t i = 0; i < order->units.count; i++)
+        if (!cx_list_has(&spared, order->units.items[i]))
+            cx_list_add(units, order->units.items[i]);
 }
 
 static bool stop_service(struct order *order, bool with_databases, cx_err *err)
@@ -174,6 +181,8 @@ static bool start_service(struct order *order, cx_err *err)
     if (order->is_started && order->services->start_command != NULL)
         return true; /* unlike systemctl, it may fail the second time */
     list_units(order, true, &units);
+    if (order->services->hold != NULL)
+        (void)unlink(order->services->hold);
     order->is_started = true;
     return switch_units(order->run, order->services, "start", order->services->start_command,
                         &units, err);
@@ -187,13 +196,31 @@ static bool has_application(const struct order *order)
     return can_switch(order->services, order->services->start_command, &units);
 }
 
+bool restore_switch_service(const cx_run *run, const json_t *service,
+                            const restore_services *services, restore_service_step step,
+                            cx_err *err)
+{
+    CX_AUTO(close_order) struct order order = {run, service, services, .job = NULL};
+
+    if (step == RESTORE_START_DATABASES) {
+        list_databases(service, &order.units);
+        return switch_units(run, services, "start", NULL, &order.units, err);
+    }
+    restore_list_writers(service, &order.units);
+    return step == RESTORE_START ? start_service(&order, err)
+                                 : stop_service(&order, step == RESTORE_STOP, err);
+}
+
 /* ---- streams */
 
 bool restore_open_dumps(const restore_job *job, cx_scratch *scratch, cx_err *err)
 {
     CX_AUTO(cx_free) char *label = cx_format("%s-", job->backup->manifest->id);
 
-    return cx_scratch_resume("cx-dumps-", label, scratch, err);
+    if (!cx_scratch_resume("cx-dumps-", label, scratch, err))
+        return false;
+    restore_note_stage(job, NULL, scratch->path);
+    return true;
 }
 
 static bool check_load(const restore_job *job, const char *name, const json_t *stream, cx_err *err)
@@ -259,6 +286,7 @@ static bool watch_load(void *arg, cx_bytes output, cx_err *err)
 static bool run_load(struct load *load, cx_err *err)
 {
     const restore_job *job = load->order->job;
+    const json_t *noted = cx_json_find(job->noted_dumps, "stream", load->name);
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
     CX_AUTO(cx_free) char *what = cx_format("load %s", load->name);
@@ -271,10 +299,10 @@ static bool run_load(struct load *load, cx_err *err)
     cx_list_add(&env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
     cx_list_add(&env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
     restore_pass_search_path(job->uses_search_path, &env);
-    /* `own`: what earlier restores have kept of other databases stays. */
-    cx_list_add(&env, !job->discards_old || job->backup->lost != NULL ? "CX_DISCARD_OLD"
-                      : job->database.is_chosen                       ? "CX_DISCARD_OLD=own"
-                                                                      : "CX_DISCARD_OLD=1");
+    cx_list_take(&env, cx_format("CX_SUFFIX=%s", restore_suffix_for(noted)));
+    cx_list_add(&env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
+                                                                     : "CX_DISCARD_OLD");
+    load->order->job->has_changed = true;
     return cx_service_stream_command(job->service, load->stream, "load", job->config->node_id,
                                      &argv, &env, err) &&
            run_command(load->order->run,
@@ -304,7 +332,7 @@ static bool load_stream(struct order *order, const json_t *stream, const char *p
 
     if (fd < 0)
         return cx_fail_errno(err, "open %s", path);
-    list_database(order->job->service, stream, &database);
+    list_database(order->service, stream, &database);
     load.starts_database = can_switch(order->services, NULL, &database);
     /* A database may be unable to start until `load` has made its files. So it is started before and after. */
     was_started = switch_units(order->run, order->services, "start", NULL, &database, &failure);
@@ -345,52 +373,37 @@ static bool fail_stopped(struct order *order, cx_err *err)
         order->job->place_count > 0 ? "the directories of the service are restored; " : "");
 }
 
-/* Adds the fetched streams that have a `load`. */
-static void list_dumps(const restore_job *job, const char *scratch, cx_list *paths)
-{
-    const char *name;
-    json_t *stream;
-
-    json_object_foreach (restore_streams_of(job->service), name, stream) {
-        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
-
-        if (json_object_get(stream, "load") != NULL && cx_exists(path))
-            cx_list_add(paths, path);
-    }
-}
-
 bool restore_replace_service(const cx_run *run, restore_job *job, const restore_services *services,
                              bool swaps, const char *scratch, json_t *loaded, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list units = {0};
-    CX_AUTO(cx_fd_close) int lock_fd = -1;
-    struct order order = {.run = run, .job = job, .services = services, .units = &units};
-    CX_AUTO(cx_list_free) cx_list dumps = {0};
+    CX_AUTO(close_order) struct order order = {run, job->service, services, .job = job};
+    CX_AUTO(cx_json_free) json_t *dumps = json_array();
+    const json_t *dump;
     cx_err failure;
+    size_t at;
 
-    if (!restore_await_backup(run, job->config, cx_json_text_or_empty(job->service, "service"),
-                              &lock_fd, err))
-        return false;
     if (!restore_is_copy(&job->database)) /* no application knows the copy */
-        restore_list_writers(job->service, &units);
+        restore_list_writers(job->service, &order.units);
     if (scratch != NULL)
-        list_dumps(job, scratch, &dumps);
-    if (((swaps || dumps.count > 0) && !stop_service(&order, swaps, err)) ||
+        restore_list_dumps(job, scratch, dumps);
+    if (((swaps || json_array_size(dumps) > 0) && !stop_service(&order, swaps, err)) ||
         (swaps && !restore_swap(job, err))) {
-        if (!start_service(&order, &failure))
+        if (!job->has_changed && !services->stays_stopped && !start_service(&order, &failure))
             cx_remark(run,
                       "the units of the service are stopped, and could not be started again: %s",
                       failure.message);
         return false;
     }
-    for (size_t i = 0; i < dumps.count; i++) {
-        const char *name = restore_name(dumps.items[i]);
+    json_array_foreach (dumps, at, dump) {
+        const char *name = cx_json_text_or_empty(dump, "stream");
+        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
 
-        if (!load_stream(&order, json_object_get(restore_streams_of(job->service), name),
-                         dumps.items[i], err))
+        if (!load_stream(&order, json_object_get(restore_streams_of(job->service), name), path,
+                         err))
             return fail_stopped(&order, err);
         json_array_append_new(loaded, json_string(name));
     }
+    job->is_whole = true;
     return start_service(&order, err);
 }
 

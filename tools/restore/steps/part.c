@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/settings.h"
+#include "restore/place/discard.h"
 #include "result.h"
 #include "service/service.h"
 
@@ -92,6 +93,7 @@ static bool compare_places(const cx_run *run, restore_job *job, cx_err *err)
         return false;
     if (job->progress.done > 0)
         cx_progress_end(&job->progress, cx_now_ms());
+    restore_remark_earlier(run, job);
     if (!restore_find_added(job, err))
         return false;
     restore_announce_added(run, job);
@@ -195,7 +197,9 @@ static bool plan_job(const cx_run *run, const restore_options *option, restore_j
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
                        path);
     if (run->arg_count > 0 && !cx_check_backup_id(run->args[0], err))
-        return path != NULL || option->source.at != NULL
+        return job->database.is_chosen
+                   ? cx_hint(err, "for one table, load the database under another name with --as")
+               : path != NULL || option->source.at != NULL
                    ? cx_hint(err, "put quotes around a pattern, and around a day with its time")
                    : cx_hint(
                          err,
@@ -227,8 +231,6 @@ static bool plan_job(const cx_run *run, const restore_options *option, restore_j
     job->gives_rights = has_files && (option->with_rights || job->backup->has_true_rights);
     job->discards_old = option->discard_old;
     job->uses_search_path = option->with_search_path;
-    job->resume.takes_default =
-        run->arg_count == 0 && !option->source.latest && option->source.at == NULL;
     if (job->database.is_chosen &&
         cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
         return cx_fail(err, CX_NOT_FOUND, "backup %s has no dump", job->backup->manifest->id) ||
@@ -279,9 +281,9 @@ static bool try_job(const cx_run *run, const restore_options *option, restore_jo
     return restore_spare_held(job, err);
 }
 
-/* Turns --database into a restore of the service's streams. `option` borrows *service and `streams`. */
-static bool choose_database(restore_options *option, restore_job *job, char **service,
-                            cx_list *streams, cx_err *err)
+/* Turns --database into a restore of the service's streams. `option` borrows `streams`. */
+static bool choose_database(restore_options *option, restore_job *job, cx_list *streams,
+                            cx_err *err)
 {
     if (option->database == NULL)
         return (option->database_as == NULL && option->database_stream == NULL) ||
@@ -296,10 +298,9 @@ static bool choose_database(restore_options *option, restore_job *job, char **se
         (option->database_as != NULL &&
          !restore_check_database_name("--as", option->database_as, 0, err)))
         return false;
-    option->service = option->service ?: option->source.name;
-    if (option->service == NULL && !restore_find_database_service(job->config, service, err))
-        return false;
-    option->service = option->service ?: *service;
+    if (option->service == NULL)
+        return cx_fail(err, CX_NOT_FOUND,
+                       "no service of this host has a dump of PostgreSQL, MariaDB or MySQL");
     cx_list_add(streams, cx_manifest_streams);
     option->components = *streams;
     job->database.is_chosen = true;
@@ -312,58 +313,7 @@ static bool choose_database(restore_options *option, restore_job *job, char **se
 
 /* ---- the steps */
 
-bool restore_part_open(const cx_run *run, const cx_config *config, const restore_options *option,
-                       const restore_part *earlier, restore_part *part, cx_err *err)
-{
-    restore_job *job = &part->job;
-
-    *part = (restore_part){.option = *option, .left_out = json_array(), .loaded = json_array()};
-    job->config = config;
-    job->backup = &part->backup;
-    job->earlier_job = earlier != NULL ? &earlier->job : NULL;
-    job->progress_kind = run->quiet ? "none" : option->progress;
-    job->lock_fd = job->node_lock_fd = -1;
-    job->held.left_out = part->left_out;
-    if (!choose_database(&part->option, job, &part->database_service, &part->streams, err) ||
-        !plan_job(run, &part->option, job, &part->service, part->left_out, err))
-        return false;
-    restore_list_left_out(job, part->option.components.count == 0, part->left_out);
-    return true;
-}
-
-void restore_part_close(restore_part *part)
-{
-    if (part->job.config == NULL)
-        return;
-    cx_scratch_close(&part->dumps);
-    restore_job_close(&part->job);
-    restore_close(&part->backup);
-    cx_list_free(&part->replaced);
-    cx_list_free(&part->streams);
-    cx_json_free(&part->loaded);
-    cx_json_free(&part->left_out);
-    cx_json_free(&part->service);
-    cx_free(&part->database_service);
-    part->job.config = NULL;
-}
-
-bool restore_part_stops_node(const restore_part *part)
-{
-    return needs_stop(&part->option, &part->job);
-}
-
-bool restore_part_compare(const cx_run *run, restore_part *part, cx_err *err)
-{
-    restore_job *job = &part->job;
-
-    if (!compare_places(run, job, err))
-        return false;
-    if (job->glob != NULL && restore_is_in_place(job))
-        restore_list_replaced(job, &part->replaced);
-    return true;
-}
-
-bool restore_part_fetch(const cx_run *run, restore_part *part, cx_err *err)
+static bool fetch_part(const cx_run *run, restore_part *part, cx_err *err)
 {
     restore_job *job = &part->job;
     cx_scratch *dumps = &part->dumps;
@@ -380,9 +330,120 @@ bool restore_part_fetch(const cx_run *run, restore_part *part, cx_err *err)
     return restore_check_usable(run, job->backup, err);
 }
 
+static bool open_part(const cx_run *run, const cx_config *config, const restore_options *option,
+                      const restore_part *earlier, restore_part *part, cx_err *err)
+{
+    restore_job *job = &part->job;
+
+    *part = (restore_part){.option = *option, .left_out = json_array(), .loaded = json_array()};
+    if (option->service != NULL)
+        part->option.service = part->service_name = cx_strdup(option->service);
+    job->config = config;
+    job->backup = &part->backup;
+    job->way_back = option->way_back;
+    job->earlier_job = earlier != NULL ? &earlier->job : NULL;
+    job->progress_kind = run->quiet ? "none" : option->progress;
+    job->lock_fd = job->node_lock_fd = -1;
+    job->held.left_out = part->left_out;
+    if (!choose_database(&part->option, job, &part->streams, err) ||
+        !plan_job(run, &part->option, job, &part->service, part->left_out, err))
+        return false;
+    restore_list_left_out(job, part->option.components.count == 0, part->left_out);
+    return true;
+}
+
+/* Opens and fetches the part from the one service that has its database, which only the dumps tell. */
+static bool search_database(const cx_run *run, const cx_config *config, restore_options option,
+                            const cx_list *services, restore_part *part, cx_err *err)
+{
+    const char *found = NULL;
+
+    for (size_t i = 0; i < services->count; i++) {
+        CX_AUTO(restore_part_close) restore_part other = {0};
+        restore_part *tried = found == NULL ? part : &other;
+
+        option.service = services->items[i];
+        if (open_part(run, config, &option, NULL, tried, err) && fetch_part(run, tried, err)) {
+            if (found != NULL)
+                return cx_fail(err, CX_USAGE, "both %s and %s have a database %s", found,
+                               option.service, option.database) ||
+                       cx_hint(err, "choose one with --service; nothing was restored");
+            found = option.service;
+        } else if (err->code == CX_NOT_FOUND) {
+            restore_part_close(tried);
+        } else {
+            return cx_wrap(err, "%s", option.service);
+        }
+    }
+    return found != NULL ||
+           cx_fail(err, CX_NOT_FOUND, "no dump of that time has a database %s", option.database) ||
+           cx_hint(err, "with --service, the error lists its databases; nothing was restored");
+}
+
+bool restore_part_open(const cx_run *run, const cx_config *config, const restore_options *given,
+                       const restore_part *earlier, restore_part *part, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list services = {0};
+    CX_AUTO(cx_free)
+    char *of_id = run->arg_count > 0
+                      ? cx_backup_name(run->args[0], given->source.node_id ?: config->node_id)
+                      : NULL;
+    restore_options option = *given;
+
+    if (option.database != NULL)
+        option.service = option.service ?: option.source.name ?: of_id;
+    if (option.database != NULL && option.service == NULL) {
+        if (!restore_list_database_services(config, &services, err))
+            return false;
+        if (services.count > 1)
+            return search_database(run, config, option, &services, part, err);
+        option.service = services.count > 0 ? services.items[0] : NULL;
+    }
+    return open_part(run, config, &option, earlier, part, err);
+}
+
+void restore_part_close(restore_part *part)
+{
+    if (part->job.config == NULL)
+        return;
+    cx_scratch_close(&part->dumps);
+    restore_job_close(&part->job);
+    restore_close(&part->backup);
+    cx_list_free(&part->streams);
+    cx_json_free(&part->loaded);
+    cx_json_free(&part->left_out);
+    cx_json_free(&part->service);
+    cx_free(&part->service_name);
+    part->job.config = NULL;
+}
+
+bool restore_part_stops_node(const restore_part *part)
+{
+    return needs_stop(&part->option, &part->job);
+}
+
+bool restore_part_fetch(const cx_run *run, restore_part *part, cx_err *err)
+{
+    /* A search for its database has fetched it. */
+    if (part->dumps.path != NULL ||
+        (compare_places(run, &part->job, err) && (run->dry_run || fetch_part(run, part, err))))
+        return true;
+    restore_explain(&part->job, err);
+    return false;
+}
+
 bool restore_part_try(const cx_run *run, restore_part *part, cx_err *err)
 {
-    return try_job(run, &part->option, &part->job, err);
+    if (!try_job(run, &part->option, &part->job, err))
+        return false;
+    if (part->job.glob != NULL && restore_is_in_place(&part->job))
+        restore_list_replaced(&part->job);
+    return true;
+}
+
+bool restore_part_has_dumps(const restore_part *part)
+{
+    return has_dumps(&part->option, &part->job);
 }
 
 bool restore_part_has_files(const restore_part *part)
@@ -409,14 +470,16 @@ bool restore_part_replace(const cx_run *run, restore_part *part, cx_err *err)
 {
     const bool swaps = restore_part_has_files(part);
 
-    if (!is_of_service(part) || !(swaps || part->dumps.path != NULL || has_last_command(part)))
-        return !swaps || swap_data(run, &part->option, &part->job, &part->started, err);
-    part->started = true;
-    return restore_replace_service(run, &part->job, &part->option.services, swaps, part->dumps.path,
-                                   part->loaded, err);
+    part->started =
+        is_of_service(part) && (swaps || part->dumps.path != NULL || has_last_command(part));
+    if (part->started ? restore_replace_service(run, &part->job, &part->option.services, swaps,
+                                                part->dumps.path, part->loaded, err)
+                      : !swaps || swap_data(run, &part->option, &part->job, &part->started, err))
+        return true;
+    restore_explain(&part->job, err);
+    return false;
 }
 
-/* The old data is discarded last: until the streams are loaded it may still be needed. */
 bool restore_part_finish(const cx_run *run, restore_part *part, cx_err *err)
 {
     restore_job *job = &part->job;
@@ -425,8 +488,7 @@ bool restore_part_finish(const cx_run *run, restore_part *part, cx_err *err)
     restore_placed_forget(&job->recovery.placed, job->spared);
     /* What damage has cost keeps its earlier content, which the list must not take for the new one. */
     return (job->backup->lost != NULL || restore_recovery_finish(&job->recovery, err)) &&
-           (!has_last_command(part) || restore_run_last_command(run, job, err)) &&
-           (!part->option.discard_old || restore_discard_old(run, job, &part->discarded, err));
+           (!has_last_command(part) || restore_run_last_command(run, job, err));
 }
 
 json_t *restore_part_tell(cx_run *run, restore_part *part)
@@ -435,10 +497,10 @@ json_t *restore_part_tell(cx_run *run, restore_part *part)
     json_t *document;
 
     restore_remark_result(run, job, part->left_out);
-    document = restore_make_result(run, job, part->left_out, part->started, part->discarded);
+    document = restore_make_result(run, job, part->left_out, part->started);
     json_object_set_new(document, "restart", restore_list_restarts(&job->held));
     if (job->glob != NULL && restore_is_in_place(job))
-        json_object_set_new(document, "replaced", restore_tell_replaced(job, &part->replaced));
+        json_object_set_new(document, "replaced", cx_json_texts(&job->replaced_paths));
     restore_tell_added(job, document);
     restore_tell_lost(run, job->backup, document);
     if (job->recovery.is_active)
@@ -463,4 +525,26 @@ json_t *restore_part_tell(cx_run *run, restore_part *part)
                         job->messages != NULL ? json_incref(job->messages) : json_null());
     restore_tell_undone(run, job);
     return document;
+}
+
+bool restore_part_run(cx_run *run, restore_part *part, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *document = NULL, *discarded = json_array();
+    CX_AUTO(cx_fd_close) int lock_fd = -1;
+    restore_job *job = &part->job;
+
+    if (!restore_part_fetch(run, part, err) || (run->dry_run && !restore_part_try(run, part, err)))
+        return false;
+    if (!run->dry_run &&
+        !((!is_of_service(part) ||
+           restore_await_backup(run, job->config, part->service_name, &lock_fd, err)) &&
+          restore_part_replace(run, part, err)))
+        return false;
+    cx_fd_close(&lock_fd);
+    if (!run->dry_run && !(restore_part_finish(run, part, err) &&
+                           (!job->discards_old || restore_discard_old(run, job, discarded, err))))
+        return false;
+    document = restore_part_tell(run, part);
+    restore_tell_discarded(discarded, document);
+    return cx_emit(run, document, err) && restore_check_whole(&part->backup, err);
 }

@@ -23,25 +23,26 @@ typedef struct restore_options {
     bool with_rights, with_search_path;
     bool partial;
     bool exact;
-    bool stop_users;
+    bool stop_users, no_stop_users;
+    bool yes;
     const char *take_back;
     const char *service;
     const char *database, *database_as, *database_stream;
     const char *recovery;
+    bool in_recovery;
+    restore_way_back *way_back; /* of the restore */
 } restore_options;
 
 typedef struct restore_part {
     restore_options option; /* what it points to is borrowed */
-    char *database_service;
+    char *service_name;
     cx_list streams;
     json_t *service;
     restore_backup backup;
     restore_job job;
     cx_scratch dumps;
     json_t *left_out, *loaded;
-    cx_list replaced;
     bool started;
-    size_t discarded;
 } restore_part;
 
 /* Chooses the backup, and lays out the places. `earlier` (may be NULL) is the part before it in the same call. */
@@ -50,15 +51,17 @@ CX_MUST_CHECK bool restore_part_open(const cx_run *run, const cx_config *config,
                                      restore_part *part, cx_err *err);
 void restore_part_close(restore_part *part);
 bool restore_part_stops_node(const restore_part *part);
-CX_MUST_CHECK bool restore_part_compare(const cx_run *run, restore_part *part, cx_err *err);
-/* Fetches and checks all. Live data is untouched. */
+bool restore_part_has_dumps(const restore_part *part);
+/* Compares, and unless it is a dry run fetches and checks all. Live data is untouched. */
 CX_MUST_CHECK bool restore_part_fetch(const cx_run *run, restore_part *part, cx_err *err);
-/* In the place of the fetch, for a dry run. */
+/* Takes the place of the later steps, for a dry run. */
 CX_MUST_CHECK bool restore_part_try(const cx_run *run, restore_part *part, cx_err *err);
 bool restore_part_has_files(const restore_part *part); /* once it is fetched */
 /* Stops its own service or the node, puts the part in place, and starts them. */
 CX_MUST_CHECK bool restore_part_replace(const cx_run *run, restore_part *part, cx_err *err);
-/* Runs after_restore, and discards the old copies if asked. */
+/* Runs after_restore. */
 CX_MUST_CHECK bool restore_part_finish(const cx_run *run, restore_part *part, cx_err *err);
 /* Makes the remarks, and returns the result as a new reference. It may set run->answer_no. */
 json_t *restore_part_tell(cx_run *run, restore_part *part);
+/* Takes an open part through all further steps, and prints its result. It has no record, and stops only its own units. */
+CX_MUST_CHECK bool restore_part_run(cx_run *run, restore_part *part, cx_err *err);

@@ -47,36 +47,8 @@ size_t restore_count_replaced(const restore_job *job)
     return job->replaced > unchanged ? job->replaced - unchanged : 0;
 }
 
-void restore_list_replaced(const restore_job *job, cx_list *paths)
-{
-    const cx_content_index *index = &job->backup->index;
-
-    for (size_t i = 0; i < index->count && paths->count < RESTORE_REMARKS_MAX; i++) {
-        const cx_content_entry *entry = &index->entries[i];
-
-        if (entry->kind == CX_TAR_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
-            !restore_wants(job, entry->path) || restore_is_unchanged(&job->present, entry->path))
-            continue;
-
-        CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
-
-        if (cx_exists(path))
-            cx_list_add(paths, path);
-    }
-}
-
-json_t *restore_tell_replaced(const restore_job *job, const cx_list *paths)
-{
-    json_t *replaced = json_array();
-
-    for (size_t i = 0; i < paths->count; i++)
-        if (!restore_is_spared(job, paths->items[i] + 1))
-            json_array_append_new(replaced, cx_json_text(paths->items[i]));
-    return replaced;
-}
-
 json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
-                            bool started, size_t discarded)
+                            bool started)
 {
     json_t *restored = json_array();
     json_t *places = json_array();
@@ -99,18 +71,18 @@ json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *l
                       "previous", cx_json_text(previous_of(place))));
     }
     return json_pack(
-        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:I, "
+        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:o, s:I, s:I, "
         "s:I, s:I, s:O, s:I, s:o, s:s, s:o}",
         "changed", is_whole || json_array_size(places) > 0, "id", job->backup->manifest->id,
         "node_id", job->backup->manifest->node_id, "created_at",
         cx_json_time(job->backup->manifest->created_ms), "restored", restored, "places", places,
         "previous", cx_json_text(previous), "verified",
-        job->damaged.total == 0 && job->backup->lost == NULL, "started", started, "discarded",
-        (json_int_t)discarded, "missing_count", (json_int_t)restore_count_missing(job->backup),
-        "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
-        (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
-        withheld_to_json(job), "replaced_count", (json_int_t)restore_count_replaced(job),
-        "unchanged_count", (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
+        job->damaged.total == 0 && job->backup->lost == NULL, "started", started, "missing_count",
+        (json_int_t)restore_count_missing(job->backup), "attributes_lost",
+        (json_int_t)job->attributes_lost, "not_carried_over", (json_int_t)job->left.total,
+        "withheld_count", (json_int_t)job->withheld.total, "withheld", withheld_to_json(job),
+        "replaced_count", (json_int_t)restore_count_replaced(job), "unchanged_count",
+        (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
         (json_int_t)restore_count_adjusted(&job->present), "fetched_bytes",
         (json_int_t)job->present.fetched_bytes, "left_out", left_out, "lacking_count",
         (json_int_t)restore_count_lacks(left_out), "ids", cx_host_view_ids(&job->backup->view),
@@ -132,6 +104,11 @@ void restore_remark_faults(const cx_run *run, const restore_job *job)
                   "%zu ACLs or extended attributes could not be set: this file system or user "
                   "can't have them, or their backup is damaged",
                   job->attributes_lost);
+    for (size_t i = 0; i < job->cleared.count; i++)
+        cx_remark(run,
+                  "/%s was closed to the users who get it, so its files that the backup lacks are "
+                  "in the kept copy",
+                  job->cleared.items[i]);
     remark_withheld(run, job);
 }
 
@@ -156,16 +133,13 @@ static void remark_on_purpose(const cx_run *run, const json_t *left_out)
 static void remark_on_path(const cx_run *run, const restore_job *job, const json_t *left_out)
 {
     const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, job->glob);
-    CX_AUTO(cx_free) char *path = cx_format("/%s", job->glob), *real = realpath(path, NULL);
 
     if (job->glob[0] == '*' && !job->is_literal)
         cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
-    if (entry != NULL && entry->kind == CX_TAR_LINK && real != NULL)
-        cx_remark(run, "%s is only a link; for what it leads to, restore %s", path, real);
-    else if (job->present.fetched_bytes == 0 &&
-             restore_count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
-             restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
-             json_object_size(job->added.sizes) + job->added.spared_count == 0)
+    if ((entry == NULL || entry->kind != CX_TAR_LINK) && job->present.fetched_bytes == 0 &&
+        restore_count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
+        restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
+        json_object_size(job->added.sizes) + job->added.spared_count == 0)
         cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "
                        "for --at with sudo caxton backup find");
 }
@@ -214,6 +188,8 @@ void restore_remark_result(const cx_run *run, const restore_job *job, const json
     restore_remark_added(run, job);
     if (job->backup->view.is_of_host && job->glob != NULL && restore_is_in_place(job))
         remark_on_path(run, job, left_out);
+    if (job->is_literal && job->target != NULL && !restore_is_in_place(job))
+        cx_remark(run, "the copy is %s/%s", job->target, job->glob);
     remark_older_parts(run, &job->backup->view);
     if (run->table && !run->is_format_given) /* the terminal's view has the rest */
         return;

@@ -4,12 +4,8 @@
 #include "restore/choose/choose.h"
 
 size_t restore_count_replaced(const restore_job *job);
-/* Lists the first files that a job in place is going to replace, once they are compared. */
-void restore_list_replaced(const restore_job *job, cx_list *paths);
-/* Returns those of them that were not spared in the end, as a new reference. */
-json_t *restore_tell_replaced(const restore_job *job, const cx_list *paths);
 json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
-                            bool started, size_t discarded); /* new reference */
+                            bool started); /* new reference */
 void restore_remark_faults(const cx_run *run, const restore_job *job);
 void restore_remark_result(const cx_run *run, const restore_job *job, const json_t *left_out);
 /* For a failure to open the backup: if no backup has the path and the view tells why, that becomes the hint. Returns false. */

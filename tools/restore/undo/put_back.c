@@ -1,8 +1,6 @@
 #include "put_back.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,257 +9,151 @@
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "restore/place/old.h"
-#include "way_back.h"
 
-enum { FOLDER_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC };
-
-/* One place. Paths in it begin at `folder`, and "." is that itself. */
-struct move {
-    const cx_config *config;
-    char *folder;
-    int live;
-    const char *suffix;
-    char *aside_path; /* where that goes which is in the way */
-    int aside;        /* -1 until something is put there */
-    cx_list *previous;
-};
-
-static int open_without_links(const char *path, int flags)
+static int open_without_links(const char *path)
 {
     CX_AUTO(cx_fd_close) int root = open("/", O_PATH | O_CLOEXEC);
 
-    return cx_open_beneath(root, path[0] == '/' && path[1] != '\0' ? path + 1 : ".", flags, 0);
+    return cx_open_beneath(root, path + 1, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
 }
 
-/* Opens a directory that nobody else can have filled; -1: there is none. */
-static int open_own_folder(const char *path, struct stat *info)
+/* Opens the copy, if it is the one that was noted; -1: it is not. Nobody else may have been able to fill a directory. */
+static int open_kept(const json_t *place, const char *path, struct stat *info)
 {
-    int fd = open_without_links(path, FOLDER_FLAGS);
+    const int64_t inode = cx_json_int_or_zero(place, "inode");
+    int fd = open_without_links(path);
 
     if (fd >= 0 &&
-        (fstat(fd, info) < 0 || info->st_uid != geteuid() || (info->st_mode & 077) != 0)) {
+        (fstat(fd, info) < 0 || (inode != 0 && inode != (int64_t)info->st_ino) ||
+         (S_ISDIR(info->st_mode) ? info->st_uid != geteuid() || (info->st_mode & 077) != 0
+                                 : inode == 0)))
         cx_fd_close(&fd);
-        errno = EPERM;
-    }
     return fd;
 }
 
-/* Returns the path of a kept copy, as merge.c chooses it; caller owns. */
-static char *name_copy(const char *folder, const char *suffix, bool is_inside)
+/* Without `kept`, as in a record of version 1, it is in one of the two places that merge.c chooses. */
+char *restore_find_kept(const json_t *place)
 {
-    CX_AUTO(cx_free) char *home = is_inside ? NULL : restore_find_old_home(folder, false);
+    CX_AUTO(cx_free) char *folder = restore_path_from_hex(json_object_get(place, "folder"));
+    CX_AUTO(cx_free) char *home = restore_find_old_home(folder, false);
     CX_AUTO(cx_free) char *inside = cx_path_join(folder, restore_merge_name);
 
-    return cx_format("%s.old-%s", home ?: inside, suffix);
-}
+    for (int is_inside = home == NULL; is_inside < 2; is_inside++) {
+        CX_AUTO(cx_free)
+        char *path = json_object_get(place, "kept") != NULL
+                         ? restore_path_from_hex(json_object_get(place, "kept"))
+                         : cx_format("%s.old-%s", is_inside ? inside : home,
+                                     cx_json_text_or_empty(place, "suffix"));
+        CX_AUTO(cx_fd_close) int fd = open_kept(place, path, &(struct stat){0});
 
-/* Opens the copy that the restore has kept, and sets its path; -1: there is none. */
-static int open_kept(const json_t *place, char **path)
-{
-    CX_AUTO(cx_free) char *folder = restore_way_back_path(json_object_get(place, "folder"));
-    const int64_t inode = cx_json_int_or_zero(place, "inode");
-    int fd = -1;
-
-    for (int is_inside = 0; is_inside < 2 && fd < 0; is_inside++) {
-        struct stat info;
-
-        cx_free(path);
-        *path = name_copy(folder, cx_json_text_or_empty(place, "suffix"), is_inside);
-        fd = open_own_folder(*path, &info);
-        if (fd >= 0 && inode != 0 && inode != (int64_t)info.st_ino)
-            cx_fd_close(&fd);
+        if (fd >= 0)
+            return CX_TAKE(path);
     }
-    return fd;
+    return NULL;
 }
 
 bool restore_check_kept_files(const json_t *place, cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = NULL;
-    CX_AUTO(cx_free) char *folder = restore_way_back_path(json_object_get(place, "folder"));
-    CX_AUTO(cx_fd_close) int fd = open_kept(place, &path);
-
-    return fd >= 0 || json_object_get(place, "inode") == NULL ||
-           cx_fail(err, CX_NOT_FOUND, "the files that the restore has kept of %s are gone", folder);
-}
-
-/* ---- what is in the way */
-
-static struct move open_move(const cx_config *config, const json_t *place, const char *suffix,
-                             cx_list *previous)
-{
-    char *folder = restore_way_back_path(json_object_get(place, "folder"));
-
-    return (struct move){config,
-                         folder,
-                         open_without_links(folder, FOLDER_FLAGS),
-                         suffix,
-                         name_copy(folder, suffix, false),
-                         -1,
-                         previous};
-}
-
-static void close_move(struct move *move)
-{
-    if (move->aside >= 0) {
-        restore_note_old(&(restore_job){.config = move->config},
-                         &(restore_place){.old = move->aside_path, .merged_into = move->folder});
-        cx_list_add_once(move->previous, move->aside_path);
-    }
-    cx_fd_close(&move->aside);
-    cx_fd_close(&move->live);
-    cx_free(&move->aside_path);
-    cx_free(&move->folder);
-}
-
-static bool fail_path(const struct move *move, const char *path, cx_err *err)
-{
-    return cx_fail_errno(err, "take back %s in %s", path, move->folder);
-}
-
-/* Makes and opens the directory among the files that are set aside; -1 with errno. */
-static int open_aside(struct move *move, const char *path)
-{
+    CX_AUTO(cx_free) char *path = restore_find_kept(place);
     CX_AUTO(cx_free)
-    char *parent = restore_parent(strcmp(path, ".") != 0 ? path : move->aside_path);
-    CX_AUTO(cx_fd_close) int above = -1;
-    struct stat info;
+    char *of =
+        restore_path_from_hex(json_object_get(place, "of") ?: json_object_get(place, "folder"));
 
-    if (strcmp(path, ".") != 0) {
-        above = open_aside(move, parent);
-        return above >= 0 && (mkdirat(above, restore_name(path), 0700) == 0 || errno == EEXIST)
-                   ? openat(above, restore_name(path), FOLDER_FLAGS)
-                   : -1;
-    }
-    if (move->aside < 0) {
-        above = open_without_links(parent, FOLDER_FLAGS);
-        (void)mkdirat(above, restore_name(move->aside_path), 0700);
-        move->aside = open_own_folder(move->aside_path, &info);
-    }
-    return move->aside < 0 ? -1 : openat(move->aside, ".", FOLDER_FLAGS);
+    return path != NULL || json_object_get(place, "inode") == NULL ||
+           cx_fail(err, CX_NOT_FOUND, "the files that the restore has kept of %s are gone", of);
 }
 
-/* Several tries of a restore may have had the same name, and none of their files is overwritten. */
-static bool set_aside(struct move *move, int live, const char *folder, const char *name)
+/* A service's single file is kept beside its place, with its journals. They get their own names in the stage. */
+static bool stage_file(const restore_place *place, const char *kept, cx_err *err)
 {
-    CX_AUTO(cx_free) char *free_name = cx_strdup(name);
-    CX_AUTO(cx_fd_close) int aside = -1;
-    struct stat info;
+    const char *name = restore_name(kept), *ending = "";
 
-    if (fstatat(live, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
-        return errno == ENOENT || errno == ENAMETOOLONG;
-    aside = open_aside(move, folder);
-    for (int i = 1; fstatat(aside, free_name, &info, AT_SYMLINK_NOFOLLOW) == 0; i++) {
-        cx_free(&free_name);
-        free_name = cx_format("%.200s.%d", name, i);
-    }
-    return aside >= 0 && renameat(live, name, aside, free_name) == 0;
-}
+    for (size_t i = 0; ending != NULL; ending = cx_snapshot_companions[i++]) {
+        CX_AUTO(cx_free) char *folder = restore_parent(place->path);
+        CX_AUTO(cx_free) char *from = cx_format("%s/%s%s", folder, name, ending);
+        CX_AUTO(cx_free)
+        char *to =
+            cx_format("%s/%.*s%s", place->inside, (int)(strrchr(name, '.') - name), name, ending);
 
-/* SQLite would apply the journal of one database to the other. */
-static bool clear_name(struct move *move, int live, const char *folder, const char *name,
-                       bool is_database)
-{
-    is_database |= cx_snapshot_is_database(live, name);
-    for (size_t i = 0; is_database && cx_snapshot_companions[i] != NULL; i++) {
-        CX_AUTO(cx_free) char *journal = cx_format("%s%s", name, cx_snapshot_companions[i]);
-
-        if (!set_aside(move, live, folder, journal))
-            return false;
-    }
-    return set_aside(move, live, folder, name);
-}
-
-static bool flush_place(const struct move *move, cx_err *err)
-{
-    return syncfs(move->live) == 0 || fail_path(move, ".", err);
-}
-
-bool restore_remove_created(const cx_config *config, const json_t *place, const char *suffix,
-                            cx_list *previous, cx_err *err)
-{
-    CX_AUTO(close_move) struct move move = open_move(config, place, suffix, previous);
-    const json_t *hex;
-    size_t at;
-
-    json_array_foreach (json_object_get(place, "created"), at, hex) {
-        CX_AUTO(cx_free) char *path = restore_way_back_path(hex), *parent = restore_parent(path);
-        const char *below = cx_source_path_below(parent + 1, move.folder + 1);
-        CX_AUTO(cx_fd_close) int live = open_without_links(parent, FOLDER_FLAGS);
-
-        if (live >= 0 && below != NULL &&
-            !clear_name(&move, live, below[0] != '\0' ? below : ".", restore_name(path), false))
-            return fail_path(&move, path, err);
-    }
-    return at == 0 || flush_place(&move, err);
-}
-
-/* ---- the kept files */
-
-static bool put_folder_back(struct move *move, int kept, int live, const char *folder, cx_err *err)
-{
-    CX_AUTO(cx_free) char *listed = cx_beneath_path(kept, ".");
-    CX_AUTO(cx_close_directory) DIR *entries = opendir(listed);
-    CX_AUTO(cx_list_free) cx_list names = {0};
-
-    for (const struct dirent *entry;
-         entries != NULL && (errno = 0, entry = readdir(entries)) != NULL;)
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            cx_list_add(&names, entry->d_name);
-    if (errno != 0)
-        return fail_path(move, folder, err);
-    cx_list_sort(&names); /* a database comes before its journals */
-    for (size_t i = 0; i < names.count; i++) {
-        const char *name = names.items[i];
-        CX_AUTO(cx_free) char *path = cx_path_join(folder, name);
-        CX_AUTO(cx_fd_close) int kept_below = openat(kept, name, FOLDER_FLAGS);
-        CX_AUTO(cx_fd_close)
-        int live_below = kept_below < 0 ? -1 : openat(live, name, FOLDER_FLAGS);
-
-        if (live_below >= 0) {
-            if (!put_folder_back(move, kept_below, live_below, path, err))
-                return false;
-            (void)unlinkat(kept, name, AT_REMOVEDIR);
-        } else if (!clear_name(move, live, folder, name, cx_snapshot_is_database(kept, name)) ||
-                   renameat(kept, name, live, name) < 0) {
-            return fail_path(move, path, err);
-        }
+        if (cx_exists(from) && link(from, to) < 0)
+            return cx_fail_errno(err, "take back %s", kept);
     }
     return true;
 }
 
-/* A file with a second name may be one that its new owner must not get. */
+/* Another file may have the name now, or the file a second name. Such a one must not go to a user to whom it was closed. */
 static bool put_rights_back(const json_t *rights)
 {
-    CX_AUTO(cx_free) char *path = restore_way_back_path(json_array_get(rights, 0));
-    CX_AUTO(cx_fd_close) int fd = open_without_links(path, O_PATH | O_CLOEXEC);
+    CX_AUTO(cx_free) char *path = restore_path_from_hex(json_array_get(rights, 0));
+    CX_AUTO(cx_fd_close) int fd = open_without_links(path);
     CX_AUTO(cx_free) char *held = cx_beneath_path(fd, NULL);
+    const struct stat wanted = {.st_mode = (mode_t)json_integer_value(json_array_get(rights, 1)),
+                                .st_uid = (uid_t)json_integer_value(json_array_get(rights, 2)),
+                                .st_gid = (gid_t)json_integer_value(json_array_get(rights, 3))};
     struct stat info;
 
-    if (fd < 0 || fstat(fd, &info) < 0 || (!S_ISDIR(info.st_mode) && info.st_nlink > 1))
+    if (fd < 0 || fstat(fd, &info) < 0 || S_ISLNK(info.st_mode))
         return true;
-    return (geteuid() != 0 || chown(held, (uid_t)json_integer_value(json_array_get(rights, 2)),
-                                    (gid_t)json_integer_value(json_array_get(rights, 3))) == 0) &&
-           chmod(held, (mode_t)json_integer_value(json_array_get(rights, 1)) &
-                           (S_ISDIR(info.st_mode) ? 07777 : 0777)) == 0;
+    return (S_ISDIR(info.st_mode) || info.st_nlink == 1) &&
+           ((int64_t)info.st_ino == json_integer_value(json_array_get(rights, 4)) ||
+            !restore_would_open(&info, &wanted)) &&
+           (geteuid() != 0 || chown(held, wanted.st_uid, wanted.st_gid) == 0) &&
+           chmod(held, wanted.st_mode & (S_ISDIR(info.st_mode) ? 07777 : 0777)) == 0;
 }
 
-bool restore_put_files_back(const cx_config *config, const json_t *place, const char *suffix,
-                            cx_list *previous, cx_err *err)
+static void list_created(const json_t *noted, const char *folder, cx_list *paths)
 {
-    CX_AUTO(close_move) struct move move = open_move(config, place, suffix, previous);
-    CX_AUTO(cx_free) char *path = NULL;
-    CX_AUTO(cx_fd_close) int kept = open_kept(place, &path);
+    const json_t *hex;
+    size_t at;
+
+    json_array_foreach (json_object_get(noted, "created"), at, hex) {
+        CX_AUTO(cx_free) char *path = restore_path_from_hex(hex);
+        const char *below = cx_source_path_below(path + 1, folder + 1);
+
+        if (below != NULL && below[0] != '\0')
+            cx_list_add(paths, below);
+    }
+}
+
+bool restore_put_files_back(restore_way_back *way_back, const restore_job *earlier_job,
+                            const json_t *noted, cx_list *previous, cx_list *withheld, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = restore_path_from_hex(json_object_get(noted, "folder"));
+    CX_AUTO(cx_free) char *of = restore_path_from_hex(json_object_get(noted, "of"));
+    CX_AUTO(cx_free) char *path = cx_path_join(folder, restore_merge_name);
+    CX_AUTO(cx_free) char *kept = restore_find_kept(noted);
+    CX_AUTO(cx_list_free) cx_list created = {0};
+    restore_backup none = {0};
+    struct stat info = {0};
+    CX_AUTO(cx_fd_close) int kept_fd = kept != NULL ? open_kept(noted, kept, &info) : -1;
+    CX_AUTO(restore_job_close)
+    restore_job job = {.config = way_back->config,
+                       .backup = &none,
+                       .earlier_job = earlier_job,
+                       .way_back = way_back,
+                       .glob = (of[0] != '\0' ? of : folder) + 1,
+                       .target = "/",
+                       .takes_back = true,
+                       .folders = cx_map_open(),
+                       .lock_fd = -1,
+                       .node_lock_fd = -1};
+    restore_place *place = restore_add_place(&job, path);
     const json_t *rights;
     size_t at;
 
-    if (move.live < 0)
-        return cx_fail(err, CX_NOT_FOUND, "%s is no directory any more", move.folder);
-    if (kept >= 0 && !put_folder_back(&move, kept, move.live, ".", err))
+    place->merged_into = folder;
+    list_created(noted, folder, &created);
+    if (!restore_make_stages(&job, err) ||
+        (kept_fd >= 0 && !S_ISDIR(info.st_mode) && !stage_file(place, kept, err)) ||
+        !restore_merge(&job, place, S_ISDIR(info.st_mode) ? kept_fd : -1, &created, err)) {
+        restore_explain(&job, err);
         return false;
-    json_array_foreach (json_object_get(place, "rights"), at, rights)
+    }
+    restore_note_old(&job, place);
+    if (place->old != NULL)
+        cx_list_add(previous, place->old);
+    json_array_foreach (json_object_get(noted, "rights"), at, rights)
         if (!put_rights_back(rights))
-            return fail_path(&move, "an owner or a mode", err);
-    if (kept >= 0)
-        (void)rmdir(path);
-    return flush_place(&move, err);
+            cx_list_take(withheld, restore_path_from_hex(json_array_get(rights, 0)));
+    return kept_fd < 0 || restore_remove_copy(kept, err);
 }

@@ -1,14 +1,15 @@
-#include "together_result.h"
-
+/* Tells of the parts of a restore: before the question, and in one result. */
 #include <string.h>
 
 #include "cli/terminal.h"
+#include "parts.h"
 #include "result.h"
 
 static char *name_part(const restore_part *part)
 {
     return part->job.database.is_chosen ? cx_format("the database %s", part->job.database.name)
-                                        : cx_format("/%s", part->job.glob);
+           : part->job.glob != NULL     ? cx_format("/%s", part->job.glob)
+                                        : cx_format("the service %s", part->service_name);
 }
 
 static const char *write_time(const restore_part *part, char text[CX_TIME_TEXT_SIZE])
@@ -16,25 +17,27 @@ static const char *write_time(const restore_part *part, char text[CX_TIME_TEXT_S
     return cx_time_for_people(part->backup.manifest->created_ms / 1000, text);
 }
 
-void restore_remark_times(const cx_run *run, const restore_part *parts, size_t count)
+void restore_remark_times(const restore_parts *parts)
 {
-    for (const restore_part *part = parts; part < parts + count; part++) {
+    for (const restore_part *part = parts->items; part < parts->items + parts->count; part++) {
         CX_AUTO(cx_free) char *name = name_part(part);
 
-        cx_remark(run, "%s comes back as of %s", name,
+        cx_remark(parts->run, "%s comes back as of %s", name,
                   write_time(part, (char[CX_TIME_TEXT_SIZE]){0}));
     }
 }
 
-char *restore_describe_parts(const restore_part *parts, size_t count)
+char *restore_describe_parts(const restore_parts *parts)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-    for (const restore_part *part = parts; part < parts + count; part++) {
+    for (const restore_part *part = parts->items; part < parts->items + parts->count; part++) {
         const size_t replaced = restore_count_replaced(&part->job);
         CX_AUTO(cx_free) char *name = name_part(part);
         CX_AUTO(cx_free)
-        char *added = part->option.exact ? restore_describe_added(&part->job) : NULL;
+        char *added = part->option.exact || part->job.glob == NULL
+                          ? restore_describe_added(&part->job)
+                          : NULL;
 
         cx_buffer_add_text(&text, "  ");
         cx_add_for_people(&text, name);
@@ -43,7 +46,9 @@ char *restore_describe_parts(const restore_part *parts, size_t count)
             cx_buffer_addf(&text, "\n    %zu %s", replaced,
                            replaced == 1 ? "file differs" : "files differ");
         if (added != NULL)
-            cx_buffer_addf(&text, "\n    --exact moves aside %s", added);
+            cx_buffer_addf(&text, "\n    it moves aside %s", added);
+        if (!part->job.database.is_chosen && restore_part_has_dumps(part))
+            cx_buffer_add_text(&text, "\n    and its databases");
         cx_buffer_add_text(&text, "\n");
     }
     return cx_buffer_take_text(&text);
@@ -74,12 +79,12 @@ static void add_result(json_t *sum, json_t *result)
     }
 }
 
-json_t *restore_tell_parts(cx_run *run, restore_part *parts, size_t count)
+json_t *restore_tell_parts(restore_parts *parts)
 {
     json_t *sum = json_object(), *list = json_array();
 
-    for (restore_part *part = parts; part < parts + count; part++) {
-        CX_AUTO(cx_json_free) json_t *result = restore_part_tell(run, part);
+    for (restore_part *part = parts->items; part < parts->items + parts->count; part++) {
+        CX_AUTO(cx_json_free) json_t *result = restore_part_tell(parts->run, part);
         const bool is_database = part->job.database.is_chosen;
         CX_AUTO(cx_free)
         char *name = is_database ? cx_strdup(part->job.database.name) : name_part(part);
@@ -91,7 +96,7 @@ json_t *restore_tell_parts(cx_run *run, restore_part *parts, size_t count)
                                         "local_time", json_object_get(result, "local_time")));
         add_result(sum, result);
     }
-    if (count > 1)
+    if (parts->count > 1)
         json_object_set(sum, "parts", list);
     json_decref(list);
     return sum;
