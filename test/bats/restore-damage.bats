@@ -147,14 +147,14 @@ END
     create --service shop >/dev/null
     damage_object_of dump
     echo newer >shop/intact
-    run --separate-stderr restore --service shop
+    run --separate-stderr restore --yes --service shop
     assert_error corrupt
     [[ $(<shop/intact) == newer && ! -e loaded ]]
 
     damage_object_of shop/lost
     damage_object_of single
     echo newer | tee shop/{lost,later} single >/dev/null
-    run -65 --separate-stderr restore --service shop --partial
+    run -65 --separate-stderr restore --yes --service shop --partial
     assert_json '[.loaded, (.lost | map(.path | split("/")[-1]) | sort)]' '[[],["dump","lost","single"]]'
     assert_equal "$(cat shop/{intact,lost} single)" $'saved\nnewer\nnewer'
     [[ ! -e loaded && ! -e shop/later ]]

@@ -193,11 +193,12 @@ signal.pause()' "$SITE"
     touch host/var/lib/dpkg/status
     echo 'bob:x:1234:1234::/srv/bob:/bin/sh' >>host/etc/passwd
     inside host 'cx-backup create --quiet --service rest-of-host'
-    for path in / /etc /etc/nginx/.. etc /home/ann /srv/bob; do
+    for path in / /etc /etc/nginx/.. etc /home/ann /root; do
         run -64 inside host "cx-restore run --dry-run --exact --path $path"
         [[ $output == *"--exact is not for"* ]]
     done
 
+    inside host 'cx-restore run --dry-run --exact --path /srv/bob' # an application's home
     touch host/etc/default/{grub,bad}
     inside host 'cx-restore run --exact --path /etc/default'
     assert_equal "$(cd host/etc/default && echo *)" "grub nginx"

@@ -27,7 +27,7 @@ describe() {
 
 bring() {
     : >log
-    timeout 120 cx-restore run --quiet --repo repo --service shop --stop-command 'echo stop >>log' --start-command 'echo start >>log' "$@"
+    timeout 120 cx-restore run --quiet --yes --repo repo --service shop --stop-command 'echo stop >>log' --start-command 'echo start >>log' "$@"
 }
 
 drill() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Several paths in one restore, and the command that takes it back. test/journeys/undo.bats has the units and containers.
+# The steps of a restore in place, and the command that takes it back. test/journeys/undo.bats has the units and containers.
 # shellcheck disable=SC2154 # variables of bats and common.bash
 # bats file_tags=default
 
@@ -56,8 +56,10 @@ id_of() {
 
     id=$(id_of <<<"$output")
     echo later >www/site/index
+    mv repo away # the kept copy has all that has changed
     run -0 --separate-stderr cx-restore run --take-back "$id"
     validate_schema cx-restore-run
+    assert_json .written_since "[\"$WWW/site/index\"]"
     assert_equal "$(state)" "$deployed"
     assert_equal "$(cx-restore old | jq -r '.copies[].path' | xargs grep -rh later)" later
     run -66 cx-restore run --take-back "$id"
@@ -67,7 +69,7 @@ id_of() {
     deploy
     run -66 undo --path "$WWW/none"
     run -64 undo --target copy
-    run -75 script -qec "cx-restore run --path $WWW/site --path $WWW/shared" /dev/null <<<n
+    run -75 script -qec "cx-restore run --path $WWW/site --path $WWW/shared --exact" /dev/null <<<n
     assert_output --regexp "$WWW/site, as of 20.*1 file.*Go on"
     assert_equal "$(state)" "$deployed"
 
@@ -84,16 +86,72 @@ id_of() {
     refute_output --regexp "restoring|in no backup|0 of them|  in $WWW"
 }
 
-@test "restores of the same files are taken back in the order of a stack" {
+@test "a take-back brings the whole earlier state back after a later deploy and a later restore, and keeps what they wrote" {
     deploy
-    first=$(undo | id_of)
-    echo again >www/site/index
-    second=$(undo | id_of)
+    id=$(undo | id_of)
+    echo third | tee www/site/{index,same,upload} >/dev/null
+    cx-restore run --path "$WWW/site/index"
+    rm www/site/lib/code
 
-    run -73 cx-restore run --take-back "$first"
-    assert_output --partial "$second"
-    cx-restore run --take-back "$second"
-    cx-restore run --take-back "$first"
+    mv repo away
+    run -73 cx-restore run --take-back "$id"
+    assert_output --partial "$WWW/site/same"
+    mv away repo
+
+    run -0 --separate-stderr cx-restore run --take-back "$id"
+    assert_json '.written_since | map(sub(".*/"; "")) | sort' '["index","same","upload"]'
+    assert_equal "$(state)" "$deployed"
+    assert_equal "$(cx-restore old | jq -r '.copies[].path' | xargs grep -rl third | wc -l)" 3
+}
+
+@test "a plain restore is taken back, too; a file that it had left alone, and that has changed since, is named" {
+    deploy
+    id=$(cx-restore run --path "$WWW/site" | id_of)
+    echo new >www/site/upload
+    cx-restore run --take-back "$id"
+    assert_equal "$(state)" "$deployed"
+
+    id=$(cx-restore run --path "$WWW/site" | id_of)
+    echo changed >www/site/plugin/code
+    run -1 --separate-stderr cx-restore run --take-back "$id"
+    assert_json '[.left_out[].name]' "[\"$WWW/site/plugin/code\"]"
+}
+
+@test "a service is taken back with its single file and its lost directory; a load of the team's own needs --yes" {
+    echo "backup: {paths: [$WWW/site, $WWW/shared/settings, $WWW/shared/keys]}" >etc/services/site.yaml
+    install -D /dev/null www/shared/keys/one
+    save_run
+    rm -r www/shared/keys
+    deploy
+    id=$(cx-restore run --service site | id_of)
+    assert_equal "$(<www/shared/settings) $(ls www/shared/keys)" "saved one"
+    cx-restore run --take-back "$id"
+    cx-restore old --discard
+    assert_equal "$(state)" "$deployed"
+
+    echo "{user: $(id -un), backup: {paths: [$WWW/site], streams: {rows: {save: [echo, rows], load: [cat]}}}}" >etc/services/site.yaml
+    cx-backup create --quiet --service site
+    echo later >www/site/index
+    run -64 cx-restore run --service site
+    assert_equal "$(<www/site/index)" later
+    run -0 --separate-stderr cx-restore run --service site --yes
+    assert_json .take_back null
+}
+
+@test "a terminal that closes at the question binds no later restore to its backups" {
+    local pid
+    deploy
+    mkfifo keys
+    script -qfec "exec cx-restore run --path $WWW/site --path $WWW/shared --exact" screen <>keys >/dev/null 3>&- &
+    pid=$!
+    wait_until 20 grep -q 'Go on' screen
+    pkill -HUP -P "$pid"
+    wait "$pid" || true
+    assert_equal "$(find www -name '*.cx-restore*')" ""
+
+    save_run
+    echo broken >www/site/index
+    undo
     assert_equal "$(state)" "$deployed"
 }
 
@@ -118,11 +176,14 @@ id_of() {
     restore() { undo >result.new && mv result.new result; }
     check() {
         if [[ $1 == crashed ]]; then
-            if [[ -e data-services/cx-restore.unfinished.json ]]; then save_run; fi # as the timers do
+            if compgen -G 'data-services/*.unfinished.*'; then save_run || true; fi # as the timers do
             return
         fi
         assert_equal "$(state)" "$saved"
-        cx-restore run --take-back "$(basename data-services/restored-*.json .json | cut -d - -f 2-)"
+        # A kill before the note, or after the end, leaves a record of its own.
+        for id in $(jq -rn '[inputs | [.began_at, (input_filename | capture("restored-(?<id>[^.]+)").id)]] | sort | reverse[][1]' data-services/restored-*); do
+            cx-restore run --take-back "$id"
+        done
         assert_equal "$(state)" "$deployed"
     }
     CRASH_CALLS="rename renameat linkat" crash_at_every_step prepare restore check
@@ -147,7 +208,7 @@ id_of() {
         rm www/shared/settings && mkdir -p www/shared/settings/in-the-way && echo y
     }
     export -f answer
-    run ! bash -c "timeout 60 bash -c answer | script -qfec 'cx-restore run --path $WWW/site --path $WWW/shared' screen"
+    run ! bash -c "timeout 60 bash -c answer | script -qfec 'cx-restore run --path $WWW/site --path $WWW/shared --exact' screen"
     assert_equal "$(<www/site/index)" saved
 
     [[ $output =~ --take-back\ ([0-9a-zA-Z-]+) ]]

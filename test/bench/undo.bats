@@ -22,7 +22,7 @@ read_clock() { # EVENT
         cx-backup create --quiet --path /srv/shop --repo /srv/backups; sync'
     for _ in 1 2 3; do
         on node-1 bash -ec 'for part in {0..9}; do echo deployed >>/srv/shop/$part/00; done'
-        run -0 --separate-stderr as_user node-1 'sudo caxton restore --repo /srv/backups --path /srv/shop --exact --stop-users'
+        run -0 --separate-stderr as_user node-1 'sudo caxton restore --repo /srv/backups --path /srv/shop --exact'
         assert_json '[.replaced_count, .stopped]' '[10,["the unit shop.service"]]'
         echo "{\"stopped_us\": $(($(read_clock started) - $(read_clock stopped)))}" >>"$FIGURES"
     done

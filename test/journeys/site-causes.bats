@@ -150,6 +150,6 @@ follow_advice() {
     follow_page store store.service
     assert_output --regexp "a deploy has changed /opt/store/app.py.*No module named 'left_pad'"
     refute_output --partial restart_programs
-    follow_advice "undo the deploy" " --stop-users"
+    follow_advice "undo the deploy" ""
     wait_until 30 on node-1 curl -fsS http://store.example.org/
 }

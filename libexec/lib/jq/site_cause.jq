@@ -184,7 +184,7 @@ def bad_deploy:
     | [.files[] | select(($look.has_worked and .time >= $look.since) or ($started >= $look.since and (.path as $path | any($look.errors[]; contains($path)))))]
     | select(. != [] and ($look | .errors != [] or .program.ended != null or (.symptom | test("answers 500|now empty")))) as $files
     | {cause: "deploy", text: "a deploy has changed \(map(.path) | listing), and since then \($look.program.name) fails\($look.errors | last | if . then ": " + . else "" end)",
-       undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--stop-users", "--at", (map(.time) | min - 1 | floor | todate)]};
+       undo: [($look.homes[] | select(. as $home | any($files[].path; is_within($home))) | "--path", .), "--exact", "--at", (map(.time) | min - 1 | floor | todate)]};
 
 # Programs put the path that they were denied in quotes or brackets, unlike that of their own code.
 def denied_path: first(scan("[\"'(](?:unix:)?(/[^\"'(), ]+)[\"'),]")[0], scan("(?:unix:|open )(/[^: ]+)")[0]);

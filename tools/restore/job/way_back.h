@@ -10,7 +10,7 @@
  *   source        the options that name the storage and the keys
  *   parts         what was chosen: {path, service, name, at, ids, has_files, with_rights}
  *   tops          the uppermost paths that were restored
- *   stayed        [path, bytes] of the files that the backup lacks, and that were left in place
+ *   stayed        [path, state] of the files that the backup lacks, and that were left in place
  *   service       whose units were stopped as a whole, with its stop_command and start_command
  *   databases     as in services/database_steps.h
  *   places        of each try, in their order: {folder, of, suffix, created, rights}, and `kept` with its `inode` once there is a copy

@@ -92,8 +92,7 @@ void restore_note_places(restore_job *job, json_t *record)
 
     for (restore_place *place = job->places; place < job->places + job->place_count; place++) {
         CX_AUTO(cx_free)
-        char *parent = restore_parent(place->named),
-             *real = realpath(parent, NULL);
+        char *parent = restore_parent(place->named), *real = realpath(parent, NULL);
         CX_AUTO(cx_free) char *of = restore_name_origin(job, place);
 
         place->noted = json_pack("{s:o, s:o, s:s, s:[], s:[]}", "folder",
@@ -120,6 +119,17 @@ void restore_note_places(restore_job *job, json_t *record)
     }
 }
 
+static int64_t to_ns(struct timespec time)
+{
+    return time.tv_sec * 1000000000LL + time.tv_nsec;
+}
+
+/* Returns a number that changes with the file, but not when a restore moves it away and back. */
+static json_int_t describe_file(const struct stat *info)
+{
+    return info->st_mode ^ (S_ISDIR(info->st_mode) ? 0 : to_ns(info->st_mtim) ^ info->st_size);
+}
+
 void restore_note_stayed(const restore_job *job, json_t *record)
 {
     const char *path;
@@ -127,20 +137,17 @@ void restore_note_stayed(const restore_job *job, json_t *record)
 
     json_object_foreach (job->added.sizes, path, size) {
         CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+        struct stat info;
 
         if (json_integer_value(size) >= 0 && !job->added.is_exact &&
-            !restore_moves_newer_files(job) && cx_exists(live))
-            json_array_append_new(json_object_get(record, "stayed"),
-                                  json_pack("[o, O]", restore_path_to_hex(live), size));
+            !restore_moves_newer_files(job) && lstat(live, &info) == 0)
+            json_array_append_new(
+                json_object_get(record, "stayed"),
+                json_pack("[o, I]", restore_path_to_hex(live), describe_file(&info)));
     }
 }
 
 /* ---- what has changed since */
-
-static int64_t to_ns(struct timespec time)
-{
-    return time.tv_sec * 1000000000LL + time.tv_nsec;
-}
 
 struct search {
     restore_changes *changes;
@@ -210,7 +217,7 @@ static void search_top(struct search *search, char *top)
         fts_close(tree);
 }
 
-static void find_lost(const json_t *stayed, int64_t since_ns, cx_list *lost)
+static void find_lost(const json_t *stayed, cx_list *lost)
 {
     const json_t *item;
     size_t at;
@@ -219,8 +226,8 @@ static void find_lost(const json_t *stayed, int64_t since_ns, cx_list *lost)
         CX_AUTO(cx_free) char *path = restore_path_from_hex(json_array_get(item, 0));
         struct stat info;
 
-        if (lstat(path, &info) < 0 || (!S_ISDIR(info.st_mode) && to_ns(info.st_mtim) > since_ns) ||
-            (S_ISREG(info.st_mode) && info.st_size != json_integer_value(json_array_get(item, 1))))
+        if (lstat(path, &info) < 0 ||
+            describe_file(&info) != json_integer_value(json_array_get(item, 1)))
             cx_list_add(lost, path);
     }
 }
@@ -264,7 +271,7 @@ void restore_find_changes(const restore_way_back *way_back, restore_changes *cha
 
         search_top(&search, top);
     }
-    find_lost(json_object_get(record, "stayed"), search.since_ns, &changes->lost);
+    find_lost(json_object_get(record, "stayed"), &changes->lost);
 }
 
 void restore_changes_free(restore_changes *changes)
