@@ -55,7 +55,7 @@ back_up() {
     back_up
 
     run -1 --separate-stderr cx-restore run --path "$SRV/www/files"
-    assert_json '.left_out[0].name' "\"$(pwd -P)/elsewhere\""
+    assert_json '.left_out[0].name' "$(pwd -P)/elsewhere"
 }
 
 @test "a user's link does not choose what root restores" {

@@ -24,7 +24,7 @@ save_run() {
 }
 
 state() {
-    (cd www && find site shared -printf '%p %y %m %l\n' -type f -exec cat {} \; | sort)
+    (cd www && find site shared -name '.cx-restore.*' -prune -o -printf '%p %y %m %l\n' -type f -exec cat {} \; | sort)
 }
 
 deploy() {
@@ -126,7 +126,6 @@ id_of() {
     id=$(cx-restore run --service site | id_of)
     assert_equal "$(<www/shared/settings) $(ls www/shared/keys)" "saved one"
     cx-restore run --take-back "$id"
-    cx-restore old --discard
     assert_equal "$(state)" "$deployed"
 
     echo "{user: $(id -un), backup: {paths: [$WWW/site], streams: {rows: {save: [echo, rows], load: [cat]}}}}" >etc/services/site.yaml
@@ -205,7 +204,7 @@ id_of() {
     deploy
     answer() {
         until grep -qs 'Go on' screen; do sleep 0.1; done
-        rm www/shared/settings && mkdir -p www/shared/settings/in-the-way && echo y
+        rm -r "$(dirname www/.cx-restore.new-*/shared)" && echo y
     }
     export -f answer
     run ! bash -c "timeout 60 bash -c answer | script -qfec 'cx-restore run --path $WWW/site --path $WWW/shared --exact' screen"

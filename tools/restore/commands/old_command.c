@@ -34,8 +34,7 @@ static bool list_old(cx_run *run, const void *parsed, cx_err *err)
     const struct old_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free)
-    json_t *all = NULL,
-           *copies = json_array(), *removed = json_array(), *document = NULL;
+    json_t *all = NULL, *copies = json_array(), *removed = json_array(), *document = NULL;
     json_t *copy;
     size_t at;
 

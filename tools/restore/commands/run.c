@@ -76,8 +76,11 @@ static bool restore_alone(cx_run *run, const cx_config *config, restore_options 
 /* A copy, the node, and the parts of a recovery have no users to look for. */
 static bool is_in_place(const restore_options *option)
 {
-    if (option->recovery != NULL || option->in_recovery || option->target != NULL)
+    if (option->recovery != NULL || option->in_recovery)
         return false;
+    if (option->target != NULL)
+        return strcmp(option->target, "/") == 0 && option->paths.count > 0 &&
+               option->service == NULL;
     if (option->databases.count > 0)
         return option->database_as == NULL ||
                strcmp(option->database_as, option->databases.items[0]) == 0;

@@ -61,6 +61,7 @@ static char *format_command(const cx_run *run, const restore_options *option)
     restore_add_option(&command, "--service", option->service);
     restore_add_option(&command, "--name", option->source.name);
     restore_add_option(&command, "--stream", option->database_stream);
+    restore_add_option(&command, "--target", option->target);
     restore_add_option(&command, "--at", option->source.at);
     cx_buffer_add_text(&command, option->exact ? " --exact" : "");
     restore_add_storage(&command, &option->source);
@@ -265,7 +266,7 @@ static void note_database(struct restore *restore, json_t *database, int64_t *wa
     json_array_append(noted, database);
 }
 
-/* One rename mixes nothing, so it has no note, and waits for no backup. */
+/* One rename mixes nothing, so it has no note, and waits for nobody. */
 static bool is_one_file(const struct restore *restore)
 {
     return restore->is_plain && restore->parts.count == 1 &&
@@ -473,8 +474,7 @@ static bool tell_result(struct restore *restore, cx_err *err)
 {
     cx_run *run = restore->run;
     CX_AUTO(cx_json_free)
-    json_t *verdict = json_object(),
-           *removed = json_array(), *document = NULL;
+    json_t *verdict = json_object(), *removed = json_array(), *document = NULL;
     CX_AUTO(cx_free) char *command = find_way_back(restore);
     CX_AUTO(cx_host_view_close) cx_host_view view = {0};
     const bool is_judged = !restore->is_plain || json_array_size(restore->outage.users) > 0;
@@ -536,7 +536,8 @@ bool restore_in_place(cx_run *run, const cx_config *config, const restore_option
         if (!fetch_part(&restore, &parts->items[i], err))
             return false;
     restore_parts_add_to_scope(parts, restore.is_plain, &scope);
-    if (!restore_outage_find(&restore.outage, scope, err))
+    if ((scope != NULL || !is_one_file(&restore)) &&
+        !restore_outage_find(&restore.outage, scope, err))
         return false;
     return (run->dry_run ? try_parts(&restore, err)
                          : confirm_parts(&restore, err) && write_record(&restore, scope, err) &&

@@ -354,8 +354,7 @@ static void extend_scope(json_t *scope, const char *key, const cx_list *texts)
 void restore_parts_add_to_scope(restore_parts *parts, bool is_plain, json_t **scope)
 {
     CX_AUTO(cx_list_free)
-    cx_list paths = {0},
-            sqlite = {0}, units = {0}, on_host = {0}, in_containers = {0};
+    cx_list paths = {0}, sqlite = {0}, units = {0}, on_host = {0}, in_containers = {0};
     bool has_php = false;
 
     for (restore_part *part = parts->items; part < parts->items + parts->count; part++) {

@@ -125,16 +125,30 @@ static bool fetch_changed(struct take_back *back, cx_err *err)
 
     if (has_flag(back->record, "is_undoing"))
         return true;
-    restore_find_changes(&back->outage.way_back, &back->changes);
+    restore_find_changes(back->record, &back->changes);
     if (back->changes.uncovered.count == 0)
         return true;
-    if (json_object_get(back->record, "ended_ns") == NULL)
+    if (json_object_get(back->record, "ended_ns") == NULL ||
+        json_object_get(back->record, "parts") == NULL)
         return fail_changed(back, "no kept copy has its earlier state", err);
     if (restore_parts_reopen(&back->parts, &back->option, back->record, &why))
         return true;
     restore_parts_close(&back->parts);
     cx_wrap(&why, "only the backup has its earlier state");
     return fail_changed(back, why.message, err);
+}
+
+/* A record of version 1 was last written when its restore had ended. */
+static void date_record(const restore_way_back *way_back)
+{
+    CX_AUTO(cx_free) char *file = restore_way_back_file(way_back->config, way_back->id);
+    struct stat info;
+
+    if (cx_json_int_or_zero(way_back->record, "version") == 1 &&
+        !restore_is_unfinished(way_back->config, way_back->id) && stat(file, &info) == 0)
+        json_object_set_new(
+            way_back->record, "ended_ns",
+            json_integer(info.st_mtim.tv_sec * 1000000000LL + info.st_mtim.tv_nsec));
 }
 
 static bool open_record(struct take_back *back, cx_err *err)
@@ -150,6 +164,7 @@ static bool open_record(struct take_back *back, cx_err *err)
                cx_fail(err, CX_NOT_FOUND, "the restore %s is taken back already, or not known here",
                        way_back->id);
     back->record = way_back->record;
+    date_record(way_back);
     services->stop_command = json_string_value(json_object_get(back->record, "stop_command"));
     services->start_command = json_string_value(json_object_get(back->record, "start_command"));
     services->hold = back->outage.hold;
@@ -224,7 +239,7 @@ static bool look_again(struct take_back *back, cx_err *err)
     if (has_flag(back->record, "is_undoing"))
         return true;
     restore_changes_free(&back->changes);
-    restore_find_changes(&back->outage.way_back, &back->changes);
+    restore_find_changes(back->record, &back->changes);
     return !was_covered || back->changes.uncovered.count == 0 || back->option.partial ||
            cx_fail(err, CX_BUSY, "%s has changed just now; nothing was changed",
                    back->changes.uncovered.items[0]) ||
@@ -277,6 +292,11 @@ static bool put_all_back(struct take_back *back, cx_err *err)
     json_array_foreach (back->databases, at, database)
         if (!restore_take_step(back->run, back->config, database, "back", NULL, err))
             return false;
+    /* A restore that was cut off may have left a database under its side name. */
+    json_array_foreach (json_object_get(back->record, "databases"), at, database)
+        if (json_object_get(back->record, "ended_ns") == NULL &&
+            json_object_get(database, "server") != NULL)
+            (void)!restore_take_step(back->run, back->config, database, "drop", NULL, err);
     return true;
 }
 

@@ -7,7 +7,6 @@
 
 #include "base/io.h"
 #include "put_back.h"
-#include "restore/place/discard.h"
 
 /* ---- what a job changes */
 
@@ -232,23 +231,17 @@ static void find_lost(const json_t *stayed, cx_list *lost)
     }
 }
 
-/* A record of version 1 was last written when its restore had ended. */
-void restore_find_changes(const restore_way_back *way_back, restore_changes *changes)
+void restore_find_changes(const json_t *record, restore_changes *changes)
 {
-    const json_t *record = way_back->record, *item, *hex;
+    const json_t *item, *hex;
     const json_t *tops = json_object_get(record, "tops");
-    CX_AUTO(cx_free) char *file = restore_way_back_file(way_back->config, way_back->id);
     CX_AUTO(close_search)
     struct search search = {changes, cx_map_open(),
                             .since_ns = cx_json_int_or_zero(record, "ended_ns")};
-    struct stat info;
     size_t at, number;
 
     changes->files = json_object();
     search.has_ended = search.since_ns != 0;
-    if (tops == NULL && !restore_is_unfinished(way_back->config, way_back->id) &&
-        stat(file, &info) == 0)
-        search.since_ns = to_ns(info.st_mtim), search.has_ended = true;
     if (!search.has_ended)
         search.since_ns = cx_json_time_or_zero(record, "began_at") * 1000000;
     json_array_foreach (json_object_get(record, "places"), at, item) {

@@ -17,5 +17,5 @@ typedef struct restore_changes {
 } restore_changes;
 
 /* Fills empty `changes`. For a restore that was cut off, only the modification times of files can tell. */
-void restore_find_changes(const restore_way_back *way_back, restore_changes *changes);
+void restore_find_changes(const json_t *record, restore_changes *changes);
 void restore_changes_free(restore_changes *changes);
