@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "config/yaml.h"
+#include "repo/missing_paths.h"
 #include "repo/sealed_paths.h"
 #include "service/notes.h"
 #include "service/service.h"
@@ -177,6 +178,8 @@ cx_host_layer cx_host_layer_of(const cx_source *source, cx_manifest *manifest)
         .name = cx_backup_name(manifest->id, manifest->node_id),
         .repo = source->repo,
         .has_used_earlier_key = source->repo->has_used_earlier_key,
+        .unnamed_count = manifest->missing,
+        .is_unsure = manifest->missing > 0,
     };
 
     layer.is_described =
@@ -196,11 +199,16 @@ void cx_host_layer_free(cx_host_layer *layer)
     cx_exclude_free(&layer->exclude);
     cx_list_free(&layer->links);
     cx_list_free(&layer->linked);
+    cx_map_close(&layer->missing);
+    cx_map_close(&layer->fills);
+    cx_free(&layer->top);
 }
 
 bool cx_host_layer_find_roots(cx_source *source, const cx_naming *names, cx_host_layer *layer,
                               cx_err *err)
 {
+    const char *path;
+
     if (layer->is_rest) {
         add_root(source, "", layer);
         return true;
@@ -208,11 +216,17 @@ bool cx_host_layer_find_roots(cx_source *source, const cx_naming *names, cx_host
     if (names != NULL && add_sealed_roots(source, names, layer))
         return true;
     cx_source_use(source, layer->repo);
-    if (cx_source_entries(source, layer->manifest, add_listed_root,
-                          &(struct root_search){source, layer}, err))
-        return true;
     /* Damage below a root is found again, and named, when that directory is read. */
-    return err->code == CX_CORRUPT && layer->roots.count > 0;
+    if (!cx_source_entries(source, layer->manifest, add_listed_root,
+                           &(struct root_search){source, layer}, err) &&
+        (err->code != CX_CORRUPT || layer->roots.count == 0))
+        return false;
+    /* A root that could not be read is in no listing. */
+    cx_host_layer_read_missing(source, layer);
+    for (size_t at = 0; layer->missing != NULL && cx_map_next(layer->missing, &at, &path, NULL);)
+        if (cx_source_find_above(&layer->roots, path) == NULL)
+            add_root(source, path, layer);
+    return true;
 }
 
 void cx_host_layer_read_rules(cx_source *source, cx_host_layer *layer)
@@ -228,6 +242,32 @@ void cx_host_layer_read_rules(cx_source *source, cx_host_layer *layer)
     layer->is_vague = true;
     cx_remark(source->run, "it is not known what backup %s has left out: %s", layer->manifest->id,
               err.message);
+}
+
+void cx_host_layer_read_missing(cx_source *source, cx_host_layer *layer)
+{
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+    const json_t *mount;
+    size_t at;
+
+    if (layer->missing != NULL)
+        return;
+    if (cx_missing_paths_open(layer->manifest, source->identities, &paths)) {
+        layer->unnamed_count = layer->manifest->missing_paths.others;
+        layer->is_unsure = false;
+    } else if (layer->is_unsure && layer->is_rest && source->identities != NULL) {
+        /* Up to 0.7.0, a backup names only the disks that have gone. */
+        cx_host_layer_read_rules(source, layer);
+        json_array_foreach (json_object_get(layer->facts, "mounts"), at, mount)
+            if (json_is_true(json_object_get(mount, "is_gone")))
+                cx_list_add(&paths, cx_json_text_or_empty(mount, "path"));
+        layer->is_unsure = layer->unnamed_count > (int64_t)paths.count;
+        layer->unnamed_count = layer->is_unsure ? layer->unnamed_count - (int64_t)paths.count : 0;
+    }
+    for (size_t i = 0; i < paths.count; i++) {
+        layer->missing = layer->missing ?: cx_map_open();
+        cx_map_put(layer->missing, paths.items[i] + (paths.items[i][0] == '/'), layer->manifest);
+    }
 }
 
 void cx_host_layer_follow_links(cx_source *source, cx_host_layer *rest, const char *root)
@@ -262,4 +302,24 @@ bool cx_host_layer_covers(const cx_host_layer *layer, const char *path, bool is_
             return false;
     }
     return true;
+}
+
+bool cx_host_layer_decides(const cx_host_layer *layer, const char *path, bool is_folder)
+{
+    return cx_host_find_above(layer->missing, path) == NULL &&
+           (layer->fills == NULL || cx_host_find_above(layer->fills, path) != NULL) &&
+           cx_host_layer_covers(layer, path, is_folder);
+}
+
+void *cx_host_find_above(const cx_map *paths, const char *path)
+{
+    CX_AUTO(cx_free) char *part = paths != NULL ? cx_strdup(path) : NULL;
+    void *value = NULL;
+
+    for (char *end = part != NULL ? strchr(part, '\0') : NULL; value == NULL && end != NULL;
+         end = strrchr(part, '/')) {
+        *end = '\0';
+        value = cx_map_get(paths, part);
+    }
+    return value;
 }

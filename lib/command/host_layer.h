@@ -26,7 +26,15 @@ typedef struct cx_host_layer {
     cx_list links;  /* of the rest: its links by which a service's backup has reached its files */
     cx_list linked; /* where those files really are */
 
+    /* What it could not read. Until cx_host_layer_read_missing is called, none of that is named. */
+    cx_map *missing;       /* paths; NULL: none */
+    int64_t unnamed_count; /* further faults */
+    bool is_unsure;        /* they may be any of its paths */
+
     /* The view's: */
+    cx_map *
+        fills; /* it is only for these paths, which later backups of its name could not read; NULL: it is for all */
+    char *top; /* they are at or below this path */
     bool has_path; /* the view takes something of the source's path from it */
     size_t
         overruled; /* files of it that a newer backup by --path lacks, perhaps only by --exclude */
@@ -44,4 +52,11 @@ void cx_host_layer_read_rules(cx_source *source, cx_host_layer *layer);
 /* Makes the rest give way at a root of a service that it covers only as it seems: the service file has named the directory by a
  * link, and the rest has left out where that leads. */
 void cx_host_layer_follow_links(cx_source *source, cx_host_layer *rest, const char *root);
+/* Finds out which paths the backup could not read, once. That costs nothing if it has read all. */
+void cx_host_layer_read_missing(cx_source *source, cx_host_layer *layer);
+/* Asks only its roots and rules. */
 bool cx_host_layer_covers(const cx_host_layer *layer, const char *path, bool is_folder);
+/* Tells whether it covers the path, could read it, and is in the view for it. */
+bool cx_host_layer_decides(const cx_host_layer *layer, const char *path, bool is_folder);
+/* Returns the value of the path, or of the innermost directory above it that the map has; NULL: none. The map may be NULL. */
+void *cx_host_find_above(const cx_map *paths, const char *path);

@@ -85,6 +85,9 @@ static void add_layers(cx_host_view *view, const cx_list *ids, json_t *doubts)
         add_layer(view, ids->items[i], has_names ? &names : NULL, doubts);
     sodium_memzero(&names, sizeof names);
     qsort(view->layers, view->count, sizeof *view->layers, compare_layers);
+    cx_host_view_add_stand_ins(view);
+    if (view->missing_count > 0)
+        qsort(view->layers, view->count, sizeof *view->layers, compare_layers);
 }
 
 /* ---- which of them have the path */
@@ -118,6 +121,8 @@ static void prepare_rest(cx_host_view *view, cx_host_layer *rest)
 {
     for (cx_host_layer *older = rest + 1; older < view->layers + view->count; older++) {
         cx_host_layer_read_rules(view->source, rest);
+        if (older->is_rest)
+            continue;
         if (is_removed_service(rest, older))
             cx_list_free(&older->roots);
         for (size_t i = 0; older->is_described && i < older->roots.count; i++)
@@ -188,7 +193,7 @@ static bool is_superseded(cx_host_view *view, const char *id)
 
     for (size_t i = 0; i < view->count && cx_backup_id_time(id, &created_ms); i++)
         if (view->layers[i].manifest->created_ms / 1000 > created_ms / 1000 &&
-            cx_host_layer_covers(&view->layers[i], view->source->glob ?: "", !view->is_file))
+            cx_host_layer_decides(&view->layers[i], view->source->glob ?: "", !view->is_file))
             return true;
     return false;
 }
@@ -229,20 +234,41 @@ static bool pass_entry(const cx_index_entry *entry, void *arg, cx_err *err)
            passing->each(entry, passing->arg, err);
 }
 
+/* Tells whether the entry is a directory on the way to a path that only an earlier backup has. A restore makes it as it was. */
+static bool is_way_of_stand_in(const cx_host_view *view, const cx_host_layer *layer,
+                               const char *path, cx_tar_kind kind)
+{
+    return layer->fills != NULL && layer == view->main && view->used == 1 &&
+           kind == CX_TAR_FOLDER && cx_source_is_below(layer->top, path);
+}
+
 /* ---- public */
+
+void cx_host_view_prepare(cx_host_view *view, cx_host_layer *layer)
+{
+    cx_host_layer_read_rules(view->source, layer);
+    if (layer->is_rest)
+        prepare_rest(view, layer);
+}
 
 bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
                         const char *component, const char *path, cx_tar_kind kind)
 {
-    if (!view->is_of_host)
-        return true;
+    if (!view->is_of_host &&
+        (view->missing_count == 0 || strcmp(component, cx_manifest_files) != 0))
+        return layer == view->main;
     /* A pattern that matches in one backup alone gets all that it matches there. */
     if (strcmp(component, cx_manifest_files) != 0)
         return view->used == 1 && layer->has_path && view->source->glob != NULL;
     if (cx_map_get(taken, path) != NULL || cx_list_has(&layer->links, path))
         return false;
+    if (is_way_of_stand_in(view, layer, path, kind) &&
+        cx_host_find_above(layer->fills, path) == NULL)
+        return true;
+    if (view->missing_count > 0 && !cx_host_view_admits(view, layer, taken, path, kind))
+        return false;
     for (const cx_host_layer *newer = view->layers; newer < layer; newer++)
-        if (cx_host_layer_covers(newer, path, kind == CX_TAR_FOLDER)) {
+        if (cx_host_layer_decides(newer, path, kind == CX_TAR_FOLDER)) {
             layer->overruled += !newer->is_described && kind != CX_TAR_FOLDER &&
                                 cx_scope_names(view->source->glob, path);
             return false;
@@ -256,6 +282,11 @@ bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
     /* Only where the rules can't tell an older layer that this one has the path, it is remembered. */
     if (is_in_hole || (root != NULL && (layer->is_vague || !layer->is_described)))
         cx_map_put(taken, path, layer);
+    if (cx_host_find_above(view->missing_paths, path) != NULL) {
+        view->found = view->found ?: cx_map_open();
+        cx_map_put(view->found, path, view);
+        cx_map_put(taken, path, kind == CX_TAR_FOLDER ? (void *)layer : view);
+    }
     return true;
 }
 
@@ -288,8 +319,19 @@ void cx_host_view_of_backup(cx_source *source, cx_manifest *manifest, cx_host_vi
     view->main->has_path = true;
 }
 
+void cx_host_view_complete(cx_host_view *view)
+{
+    cx_host_view_add_stand_ins(view); /* it finds them in their order */
+    view->main = view->layers;
+}
+
 void cx_host_view_close(cx_host_view *view)
 {
+    for (size_t i = 0; i < view->missing_count; i++)
+        cx_free(&view->missing[i].path);
+    cx_free(&view->missing);
+    cx_map_close(&view->missing_paths);
+    cx_map_close(&view->found);
     for (size_t i = 0; i < view->count; i++)
         cx_host_layer_free(&view->layers[i]);
     cx_free(&view->layers);

@@ -4,11 +4,21 @@
  * For each path, the newest backup that covers it decides (command/host_layer.h), also that it is absent. So the last backup of a
  * removed service brings no old file back once the rest of the host covers its directory.
  *
+ * What a backup could not read comes from the last earlier backup of its name that could. Entries that it has there all the same,
+ * such as files that were written to an empty mount point, are the newer ones, and count.
+ *
  * Only the component `files` has paths of the host. A backup that is named, and one that has the path in another component or in
  * format 1, makes a view by itself, with all that it has. */
 #pragma once
 
 #include "command/host_layer.h"
+
+/* A path that a backup of the view could not read. */
+typedef struct cx_host_missing {
+    char *path;
+    const cx_manifest *from; /* the earlier backup that has it; NULL: none */
+    bool is_settled;         /* an earlier backup could have read it */
+} cx_host_missing;
 
 typedef struct cx_host_view {
     cx_source *source;
@@ -20,6 +30,11 @@ typedef struct cx_host_view {
     bool is_file;        /* the path is that of one entry, and no directory */
     cx_list unread;      /* ids of backups that can't be read, and may decide about the path */
     const cx_host_layer *current; /* whose entries cx_host_view_entries is passing */
+    /* Those at, below or above the source's path: */
+    cx_host_missing *missing;
+    size_t missing_count, missing_capacity;
+    cx_map *missing_paths; /* the same; NULL: there are none */
+    cx_map *found;         /* the entries at or below them that the view has */
 } cx_host_view;
 
 /* Chooses what the options mean. With a path and `wants_files` that is the view of the host, unless they name a backup. Otherwise
@@ -36,6 +51,13 @@ void cx_host_view_close(cx_host_view *view);
 cx_host_layer *cx_host_view_rest(cx_host_view *view);
 /* Returns the ids of the backups that have something of the path, as a new array. */
 json_t *cx_host_view_ids(const cx_host_view *view);
+/* Returns up to 100 paths that could not be read, as a new array of {"path", "id", "created_at", "local_time"}, with the backup that
+ * stands in. Those that no backup has come first, and their id is null. */
+json_t *cx_host_view_list_missing(const cx_host_view *view);
+/* Counts what its backups could not read, and no backup stands in for. With counts_older, what an earlier backup has counts, too. */
+int64_t cx_host_view_count_missing(const cx_host_view *view, bool counts_older);
+/* Tells whether the path may have existed, although the view does not have it: it could not be read. Needs the view's index. */
+bool cx_host_view_lacks(const cx_host_view *view, const char *path);
 
 /* As cx_source_entries, one backup after the other. */
 CX_MUST_CHECK bool cx_host_view_entries(cx_host_view *view, cx_index_each *each, void *arg,

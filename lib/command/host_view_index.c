@@ -56,7 +56,10 @@ static bool add_part(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
     const size_t count_before = index->count;
 
     cx_source_use(view->source, layer->repo);
-    if (!cx_source_index(view->source, layer->manifest, &own, err))
+    if (layer->fills != NULL && layer->top[0] != '\0' && layer != view->main
+            ? !cx_content_load_scope(layer->repo, layer->manifest, view->source->identities,
+                                     &(cx_scope){.glob = layer->top}, &own, err)
+            : !cx_source_index(view->source, layer->manifest, &own, err))
         return false;
     is_taken = cx_alloc(own.count + 1, sizeof *is_taken);
     layer->overruled = 0;

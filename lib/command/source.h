@@ -23,6 +23,7 @@ typedef struct cx_source_options {
     cx_dest_limits limits;
     bool
         is_look; /* nothing is put back in its place, so the kit may name the storage and the signers */
+    bool completes; /* also a backup that is named gets what it could not read from earlier ones */
     bool is_first_only; /* for a test of one destination: no other stands in */
 } cx_source_options;
 

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "command/host_view_private.h"
+#include "repo/missing_paths.h"
 
 /* ---- by time */
 
@@ -79,6 +80,18 @@ static bool match_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     return search->match != MATCH_WHOLE || cx_fail(err, CX_EXISTS, "found");
 }
 
+/* Tells whether an earlier backup will stand in for this one at the path. Without a time, the search itself goes on to that one. */
+static bool leaves_to_earlier(const struct search *search, const cx_manifest *manifest)
+{
+    const cx_source *source = search->source;
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+
+    return source->options.completes && !search->follows_view &&
+           (source->options.latest || source->limit_ms != INT64_MAX) &&
+           cx_missing_paths_open(manifest, source->identities, &paths) &&
+           cx_source_find_above(&paths, search->path) != NULL;
+}
+
 static enum match match_backup(struct search *search, const char *id)
 {
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
@@ -89,7 +102,9 @@ static enum match match_backup(struct search *search, const char *id)
     search->match = MATCH_NONE;
     if (cx_source_manifest(source, id, &manifest, &err) &&
         cx_source_look(source, manifest, search->path, NULL, match_entry, search, &is_found, &err))
-        return is_found && search->match == MATCH_NONE ? MATCH_PART : search->match;
+        return search->match == MATCH_NONE && (is_found || leaves_to_earlier(search, manifest))
+                   ? MATCH_PART
+                   : search->match;
     if (search->match != MATCH_NONE)
         return search->match;
     /* A missing key is named once: after a recovery, all earlier backups need it. */
@@ -283,10 +298,17 @@ bool cx_source_choose_view(cx_source *source, const char *id, bool wants_files, 
         wants_files && source->options.path != NULL && source->options.name == NULL;
     cx_manifest *manifest = NULL;
 
-    if (!choose_backup(source, id, means_host ? view : NULL, &manifest, err))
+    if (!choose_backup(source, id, means_host ? view : NULL, &manifest, err)) {
+        cx_host_view_remark_missing(view);
         return false;
+    }
     if (manifest != NULL)
         cx_host_view_of_backup(source, manifest, view);
+    if (manifest != NULL && wants_files && source->options.completes)
+        cx_host_view_complete(view);
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    cx_host_view_remark_missing(view);
     source->lacks_path = false;
     cx_source_use(source, view->main->repo);
     remark_spare(source, view->main);

@@ -91,16 +91,16 @@ static void read_objects(struct reading *reading, struct wanted *items, size_t c
     (void)!(goes_on && cx_flow_finish(flow, &ignored));
 }
 
-void cx_search_begin(cx_repo *repo, const cx_list *ids, bool lists)
+void cx_search_read_ahead(cx_repo *repo, const cx_list *ids, bool lists)
 {
     CX_AUTO(cx_free) char *spares = cx_repo_key(repo, "v2/spare/");
     struct reading reading = {.repo = repo};
     cx_err ignored;
 
-    if (repo->search != NULL)
-        return;
-    repo->search = cx_alloc(1, sizeof *repo->search);
-    *repo->search = (cx_search){.objects = cx_map_open(), .misses = cx_map_open()};
+    if (repo->search == NULL) {
+        repo->search = cx_alloc(1, sizeof *repo->search);
+        *repo->search = (cx_search){.objects = cx_map_open(), .misses = cx_map_open()};
+    }
     if (ids->count < (lists ? BACKUPS_MIN : 2) || cx_dest_folder(repo->dest) != NULL)
         return;
     for (size_t i = 0; i < ids->count; i++)
@@ -124,6 +124,12 @@ void cx_search_begin(cx_repo *repo, const cx_list *ids, bool lists)
         cx_free(&items[i].key);
     }
     cx_buffer_free(&reading.wanted);
+}
+
+void cx_search_begin(cx_repo *repo, const cx_list *ids, bool lists)
+{
+    if (repo->search == NULL)
+        cx_search_read_ahead(repo, ids, lists);
 }
 
 void cx_search_close(cx_search **owner)

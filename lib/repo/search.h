@@ -17,6 +17,8 @@ struct cx_search {
 /* Sets repo->search. At a server it reads the manifests of these backups side by side; with `lists`, also the small indexes and
  * packs of listings. What fails here is asked for again when it is needed. */
 void cx_search_begin(cx_repo *repo, const cx_list *ids, bool lists);
+/* The same, also if a search has begun already. */
+void cx_search_read_ahead(cx_repo *repo, const cx_list *ids, bool lists);
 void cx_search_close(cx_search **owner);
 /* As cx_dest_get, unless the object was read ahead. */
 CX_MUST_CHECK bool cx_repo_get(const cx_repo *repo, const char *key, size_t size_max,

@@ -202,7 +202,7 @@ holds_with_rest() { # SEED…
     cx-backup create --path src/two
     echo later | tee src/{one,two}/file
 
-    run -0 --separate-stderr cx-restore run --path "$PWD/src" --discard-old
+    run -1 --separate-stderr cx-restore run --path "$PWD/src" --discard-old
     assert_json '[.missing_count, .discarded]' '[1,0]'
     [[ $stderr == *"$(jq -r '.ids[1]' <<<"$output")"* ]]
 }

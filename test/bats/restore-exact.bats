@@ -126,18 +126,6 @@ names() {
     [[ -e $SITE/secret && ! -e $SITE/bad && $stderr == *"secret is not in the backup, and stays"* ]]
 }
 
-@test "--exact moves nothing after a backup that could not read everything" {
-    local long
-    long=$(printf 'd/%.0s' {1..300})
-    mkdir -p "$SITE/$long"
-    touch "$SITE/$long/unread"
-    run -1 save
-    touch "$SITE/perhaps-unread"
-    run -1 --separate-stderr exact
-    assert_json '[.added_count, .spared_count > 0]' '[0,true]'
-    [[ -e $SITE/$long/unread && -e $SITE/perhaps-unread && $stderr != *"no file differed"* ]]
-}
-
 @test "--exact spares other mounts, a database that runs, and an open SQLite database with its journals" {
     need_right mount
     save

@@ -100,6 +100,8 @@ void cx_manifest_free(cx_manifest **owner)
     cx_free(&manifest->node_id);
     cx_free(&manifest->version);
     cx_free(&manifest->sealed_paths);
+    cx_free(&manifest->missing_paths.sealed);
+    cx_free(&manifest->missing_paths.mark);
     cx_free(&manifest->followed_by);
     cx_free(&manifest);
 }
@@ -142,6 +144,15 @@ static json_t *component_to_json(const cx_manifest_component *component, bool as
     return json;
 }
 
+static json_t *missing_to_json(const cx_manifest_missing *missing)
+{
+    if (missing->sealed == NULL)
+        return NULL;
+    return json_pack("{s:s, s:s, s:o, s:I, s:I}", "sealed", missing->sealed, "mark", missing->mark,
+                     "since", cx_json_time(missing->since_ms), "count", (json_int_t)missing->count,
+                     "others", (json_int_t)missing->others);
+}
+
 json_t *cx_recipients_to_json(const cx_age_recipients *recipients)
 {
     json_t *list = json_array();
@@ -173,7 +184,7 @@ json_t *cx_manifest_to_json(const cx_manifest *manifest, bool as_shown)
                           hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256));
     return json_pack(
         "{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:s*, "
-        "s:o*, s:s*}",
+        "s:o*, s:s*, s:o*}",
         "format", manifest->format, "id", manifest->id, "type", manifest->type, "parent",
         manifest->parent, "cluster", manifest->cluster, "node_id", manifest->node_id, "version",
         manifest->version, "created_at", cx_json_time(manifest->created_ms), "files",
@@ -181,7 +192,7 @@ json_t *cx_manifest_to_json(const cx_manifest *manifest, bool as_shown)
         (json_int_t)manifest->missing, "recipients", cx_recipients_to_json(&manifest->recipients),
         "components", components, "index", index, "indexes", indexes, "sealed_paths",
         manifest->sealed_paths, "interim", manifest->is_interim ? json_true() : NULL, "followed_by",
-        manifest->followed_by);
+        manifest->followed_by, "missing_paths", missing_to_json(&manifest->missing_paths));
 }
 
 /* ---- reading */
@@ -425,6 +436,25 @@ bool cx_recipients_parse(const json_t *document, cx_age_recipients *recipients, 
     return true;
 }
 
+static bool parse_missing(const json_t *json, cx_manifest_missing *missing, cx_err *err)
+{
+    static const char where[] = "missing_paths";
+    const json_t *object = json_object_get(json, where);
+    const char *sealed = NULL, *mark = NULL, *since = NULL;
+
+    if (object == NULL)
+        return true;
+    if (!cx_json_need_text(object, where, "sealed", &sealed, err) ||
+        !cx_json_need_text(object, where, "mark", &mark, err) ||
+        !cx_json_need_text(object, where, "since", &since, err))
+        return false;
+    missing->sealed = cx_strdup(sealed);
+    missing->mark = cx_strdup(mark);
+    return cx_time_parse(since, &missing->since_ms, err) &&
+           cx_json_need_int(object, where, "count", 0, bytes_max, &missing->count, err) &&
+           cx_json_need_int(object, where, "others", 0, bytes_max, &missing->others, err);
+}
+
 static bool parse_head(const json_t *json, cx_manifest *manifest, cx_err *err)
 {
     const char *id = NULL, *parent = NULL, *created_at = NULL;
@@ -458,6 +488,7 @@ static bool parse_head(const json_t *json, cx_manifest *manifest, cx_err *err)
            cx_json_need_int(json, "manifest", "files", 0, bytes_max, &manifest->files, err) &&
            cx_json_need_int(json, "manifest", "bytes", 0, bytes_max, &manifest->bytes, err) &&
            cx_json_get_int(json, "manifest", "missing", 0, bytes_max, &manifest->missing, err) &&
+           parse_missing(json, &manifest->missing_paths, err) &&
            cx_recipients_parse(json, &manifest->recipients, err);
 }
 

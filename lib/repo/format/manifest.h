@@ -38,6 +38,15 @@ typedef struct cx_manifest_index {
     int64_t stored_bytes, piece_count;
 } cx_manifest_index;
 
+/* What a backup of the component `files` could not read: see repo/missing_paths.h. */
+typedef struct cx_manifest_missing {
+    char *sealed;     /* the paths; NULL: they are not named, and nothing else is set */
+    char *mark;       /* the same in backups that lack the same paths */
+    int64_t since_ms; /* created_ms of the first backup in a row with this mark */
+    int64_t count;    /* of the paths */
+    int64_t others;   /* how many of `missing` are no paths */
+} cx_manifest_missing;
+
 typedef struct cx_manifest {
     int format;
     char *id, *type; /* full, incremental */
@@ -45,7 +54,8 @@ typedef struct cx_manifest {
     char *cluster, *node_id, *version;
     int64_t created_ms; /* when reading began, by the node's clock */
     int64_t files, bytes;
-    int64_t missing;              /* entries that could not be read: the backup has all but these */
+    int64_t missing; /* entries that could not be read: the backup has all but these */
+    cx_manifest_missing missing_paths;
     cx_age_recipients recipients; /* each can open it; a manifest of 0.1.0 names none */
     char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
     bool is_interim;    /* a timer has made it between the full hours */

@@ -77,7 +77,9 @@ bool cx_prune_count(struct prune *prune, const cx_stored_backup *stored, int ste
     if (!counted->is_trusted && !cx_repo_manifest(repo, stored->id, NULL, &manifest, NULL, err))
         return false;
     counted->created_ms = manifest->created_ms;
-    counted->is_partial = manifest->missing > 0;
+    counted->missing = manifest->missing_paths.sealed != NULL
+                           ? manifest->missing_paths.count + manifest->missing_paths.others
+                           : manifest->missing;
     counted->is_interim = manifest->is_interim;
     counted->is_known = manifest->has_signer;
     if (!counted->is_known)
@@ -199,7 +201,7 @@ static bool judge_backup(struct prune *prune, cx_stored_backup *stored, cx_reten
         backup->created_ms = counted.created_ms;
     backup->is_good = counted.lost == 0;
     backup->is_damaged = counted.lost > 0;
-    backup->is_partial = counted.is_partial;
+    backup->missing = counted.missing;
     backup->is_interim = counted.is_interim;
     if (backup->is_good && !cx_list_has(&prune->good_names, stored->name ?: ""))
         cx_list_add(&prune->good_names, stored->name ?: "");

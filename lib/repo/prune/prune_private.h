@@ -37,7 +37,8 @@ struct counted {
     bool is_known;   /* a signature covers the list of what it needs, and that list is whole */
     size_t lost;     /* pieces, or objects of format 1 */
     int64_t created_ms;
-    bool is_partial, is_interim; /* as in cx_retention_backup */
+    int64_t missing; /* as in cx_retention_backup, */
+    bool is_interim; /* and so is this */
 };
 
 /* Fills in the backups of the result. Afterwards the uses of those that stay are counted. */

@@ -5,6 +5,8 @@
 /* An arrival confirms a date if it is at most so much before or after it. */
 enum { EARLY_MS = 60 * 60 * 1000, LATE_MS = 24 * 60 * 60 * 1000 };
 
+enum { MORE_COMPLETE_MAX = 8 };
+
 enum trust { TRUST_NONE, TRUST_SIGNED, TRUST_GOOD, TRUST_CONFIRMED };
 
 bool cx_retention_by_number(const cx_retention_policy *policy)
@@ -50,7 +52,7 @@ static int64_t creation_ms(const cx_retention_backup *backup)
 
 static int64_t creation_if_whole(const cx_retention_backup *backup)
 {
-    return backup->is_partial ? INT64_MIN : backup->created_ms;
+    return backup->missing > 0 ? INT64_MIN : backup->created_ms;
 }
 
 /* S3 and SFTP tell an arrival only to the second. */
@@ -79,19 +81,6 @@ bool cx_retention_is_last(const cx_retention_backup *backups, size_t count, size
         if (find_last_full(backups, count, times[i]) == at)
             return true;
     return false;
-}
-
-/* The newest good backup that lacks no file, if a later one does lack some; else count. */
-static size_t find_last_whole(const cx_retention_backup *backups, size_t count,
-                              int64_t newest_good_ms)
-{
-    size_t last = count;
-
-    for (size_t i = 0; i < count; i++)
-        if (backups[i].is_good && !backups[i].is_partial &&
-            (last == count || backups[i].created_ms >= backups[last].created_ms))
-            last = i;
-    return last < count && backups[last].created_ms < newest_good_ms ? last : count;
 }
 
 struct place { /* in time */
@@ -153,7 +142,7 @@ static bool is_superseded(const cx_retention_backup *backup, int64_t newest_good
                           int64_t newest_whole_ms)
 {
     return backup->is_interim &&
-           backup->created_ms < (backup->is_partial ? newest_good_ms : newest_whole_ms);
+           backup->created_ms < (backup->missing > 0 ? newest_good_ms : newest_whole_ms);
 }
 
 /* Applies the rules as if there were only the backups with at least this trust. */
@@ -174,6 +163,29 @@ static void keep_numbers(const cx_retention_backup *backups, const bool *is_spar
     keep_number(backups, order, count, policy->monthly, CX_RETENTION_MONTHLY, reasons);
     keep_number(backups, order, count, policy->yearly, CX_RETENTION_YEARLY, reasons);
     cx_free(&order);
+}
+
+/* Keeps the good backups that lack less than all later ones. The limit is for a number of missing files that keeps growing. */
+static void keep_more_complete(const cx_retention_backup *backups, size_t total,
+                               cx_retention_reason *reasons)
+{
+    CX_AUTO(cx_free) struct place *order = cx_alloc(total + 1, sizeof *order);
+    size_t count = 0, steps = 0;
+
+    for (size_t i = 0; i < total; i++)
+        if (backups[i].is_good)
+            order[count++] = (struct place){backups[i].created_ms, i};
+    qsort(order, count, sizeof *order, newest_first);
+    for (size_t i = 1, least = order[0].at; i < count; i++) {
+        const size_t at = order[i].at;
+
+        if (backups[at].missing >= backups[least].missing)
+            continue;
+        least = at;
+        if ((steps++ < MORE_COMPLETE_MAX || backups[at].missing == 0) &&
+            reasons[at] == CX_RETENTION_OLD)
+            reasons[at] = CX_RETENTION_LAST_WHOLE;
+    }
 }
 
 void cx_retention_plan(const cx_retention_backup *backups, size_t count,
@@ -210,9 +222,5 @@ void cx_retention_plan(const cx_retention_backup *backups, size_t count,
     }
     for (enum trust least = TRUST_SIGNED; least <= TRUST_CONFIRMED; least++)
         keep_numbers(backups, is_spare, count, least, policy, reasons);
-
-    const size_t whole = find_last_whole(backups, count, newest_good_ms);
-
-    if (whole < count && reasons[whole] == CX_RETENTION_OLD)
-        reasons[whole] = CX_RETENTION_LAST_WHOLE;
+    keep_more_complete(backups, count, reasons);
 }

@@ -7,6 +7,7 @@
 #include "base/time.h"
 #include "repo/files/beneath.h"
 #include "repo/format/old_cache.h"
+#include "repo/missing_paths.h"
 #include "repo/write/create_private.h"
 
 static const char scratch_folder[] = "scratch", cache_file[] = "files",
@@ -258,6 +259,9 @@ static cx_manifest *make_manifest(const struct create *create, const cx_target *
         component->files = created->components[i].files;
         component->bytes = created->components[i].bytes;
         cx_buffer_add(&component->lists, create->parts[i].lists.data, create->parts[i].lists.size);
+        if (strcmp(component->name, cx_manifest_files) == 0)
+            cx_missing_paths_seal(&created->missing, &create->parts[i].unmounted, &create->naming,
+                                  target->previous, manifest);
     }
     return manifest;
 }

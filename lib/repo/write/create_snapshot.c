@@ -138,7 +138,7 @@ void cx_create_check_plain(struct create *create, const struct part *part, cx_re
     item->has_changed = true;
     cx_fail(&reason, CX_BUSY,
             "%s. The database got no snapshot and was written to, so it may be corrupt", why);
-    cx_faults_add(&create->created->missing, part->component->name, database, &reason);
+    cx_faults_add_doubt(&create->created->missing, part->component->name, database, &reason);
 }
 
 void cx_create_forget_plain(struct part *part)

@@ -116,7 +116,7 @@ static void note_unfollowed_link(const struct walking *walking, const cx_walk_en
             "%s is a link in a directory of another user, which root does not follow: name its "
             "target, %s, instead",
             root->path, link->target);
-    cx_faults_add(&walking->create->created->missing, component->name, link->path, &reason);
+    cx_faults_add_doubt(&walking->create->created->missing, component->name, link->path, &reason);
 }
 
 static void show_link(const struct walking *walking, const cx_walk_entry *link)

@@ -16,18 +16,32 @@ void cx_emptied_note_file(cx_map *filled, const char *path)
     }
 }
 
-/* The topmost folder above the path that is not among these; NULL: all are. Caller owns. */
-static char *find_missing(const cx_map *folders, const char *path)
+/* Tells whether the folder was the top of a disk, and is on another one now. After a boot, all folders of a disk may have another
+ * device than before. */
+static bool has_lost_disk(const cx_map *remounted, const char *folder)
 {
-    CX_AUTO(cx_free) char *part = cx_strdup(path);
+    CX_AUTO(cx_free)
+    char *above = cx_strndup(folder, (size_t)((strrchr(folder, '/') ?: folder) - folder));
+    const void *device = cx_map_get(remounted, folder);
+
+    return device != NULL && device != cx_map_get(remounted, above);
+}
+
+/* Returns the topmost folder above the path that is not `filled`, or one below that that has lost its disk; NULL: all are filled.
+ * Caller owns. */
+static char *find_missing(const cx_map *filled, const cx_map *remounted, const char *path)
+{
+    CX_AUTO(cx_free) char *part = cx_strdup(path), *topmost = NULL;
 
     for (char *slash = strchr(part, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        if (cx_map_get(folders, part) == NULL)
+        if (topmost == NULL && cx_map_get(filled, part) == NULL)
+            topmost = cx_strdup(part);
+        if (topmost != NULL && has_lost_disk(remounted, part))
             return CX_TAKE(part);
         *slash = '/';
     }
-    return NULL;
+    return CX_TAKE(topmost);
 }
 
 struct search {
@@ -48,7 +62,7 @@ static void end_folder(struct search *search)
     if (folder == NULL)
         return;
     is_unmounted =
-        search->emptied->total < CX_FAULTS_MAX && cx_map_get(search->remounted, folder) != NULL;
+        search->emptied->total < CX_FAULTS_MAX && has_lost_disk(search->remounted, folder);
     cx_fail(&reason, CX_NOT_FOUND, "it had %zu files at the last backup and has none now%s",
             search->files, is_unmounted ? ", and its disk is not mounted any more" : "");
     cx_faults_add(search->emptied, search->component, folder, &reason);
@@ -66,7 +80,7 @@ static void count_file(const cx_record *record, void *arg)
 
     if (cx_walk_type(entry->kind) != S_IFREG)
         return;
-    missing = find_missing(search->filled, entry->path);
+    missing = find_missing(search->filled, search->remounted, entry->path);
     if (missing == NULL || (search->folder != NULL && strcmp(missing, search->folder) != 0))
         end_folder(search);
     search->files += missing != NULL;

@@ -91,7 +91,9 @@ report_left_files() {
     jq -c --arg what "$1" --argjson units "$of_team" '.left_out[]? | select(.command) | {$what, reason: "\(.name): \(.reason)", command}
         + if $units and .holders and all(.holders[]; .unit and (.user | not) and (.unit | IN($units[]) | not)) then {own: .name} else {} end' \
         "$scratch/restore.json" >"$scratch/left-files"
-    jq -c 'select(.own | not)' "$scratch/left-files" >>"$scratch/missing"
+    # The restore of each disk names all paths that no backup has.
+    jq -c --slurpfile named "$scratch/missing" 'select(.own or IN($named[]) | not)' "$scratch/left-files" >"$scratch/unnamed-files"
+    cat "$scratch/unnamed-files" >>"$scratch/missing"
     while IFS= read -r name; do
         add_note "$name was not restored: a program of this machine has that database open."
     done < <(jq -r '.own // empty' "$scratch/left-files")
@@ -104,10 +106,12 @@ report_losses() {
     report_left_files "$1"
     while IFS= read -r loss; do
         add_missing "$1" "$loss" "compare the files with what the host needs: backup $backup_id has no more"
-    done < <(jq -r '(select(.missing_count > 0) | "\(.missing_count) files could not be read when the backup was made"),
+    done < <(jq -r '(.missing_count - ([.unread[]? | select(.id == null)] | length) | select(. > 0) | "\(.) files could not be read when the backup was made"),
         (select(.lost_count == 0 and (.verified | not)) | "a database was damaged before the backup was made")' "$scratch/restore.json")
-    jq -r --arg what "$1" 'select(.withheld_count > 0) | "\($what): \(.withheld_count) files have fewer rights than in the backup, such as "
-        + (.withheld[0] | "\(.path | tojson): \(.reason)")' "$scratch/restore.json" | while IFS= read -r loss; do add_note "$loss"; done
+    jq -r --arg what "$1" '(select(.withheld_count > 0) | "\($what): \(.withheld_count) files have fewer rights than in the backup, such as "
+        + (.withheld[0] | "\(.path | tojson): \(.reason)")),
+        ([.unread[]? | select(.id)] | group_by(.id)[] | "\($what): the backup could not read \(.[0].path | tojson)\(if length > 1 then " and further paths" else "" end)."
+            + " An earlier one stands in, as of \(.[0].local_time).")' "$scratch/restore.json" | while IFS= read -r loss; do add_note "$loss"; done
 }
 
 restore_node_data() {

@@ -202,9 +202,6 @@ put_files_back() {
     choose_backup "$rest"
     if is_dry_run; then add_restored "service $rest"; fi
     while IFS= read -r disk; do
-        add_missing "disk $disk" "it was not mounted when the backup was made" "sudo caxton restore --path ${disk@Q} --at TIME --kit FILE"
-    done < <(old_value '.mounts[] | select(.is_gone).path')
-    while IFS= read -r disk; do
         ! is_disk_back "$disk" || continue
         case $(state_of_disk "$disk") in
             ready) is_dry_run || restore_disk "$disk" ;;

@@ -17,10 +17,11 @@ enter_parent() {
 
 # ---- disks
 
-# list_disks: prints where the lost host had further disks. The new host has its own layout for the system.
+# list_disks: prints where the lost host had further disks, also those that had gone, since earlier backups have their data.
+# The new host has its own layout for the system.
 list_disks() {
     has_rest_backup || return 0
-    old_value '.mounts[] | select(.kind == "disk" and (.is_gone | not)).path
+    old_value '.mounts[] | select(.kind == "disk").path
         | select(test("^/(boot|efi|etc|root|usr|var|var/lib|var/log|var/tmp|var/cache)$|^/(boot|var/log)/|[[:cntrl:]]") | not)'
 }
 
@@ -120,8 +121,10 @@ write_plan() {
 
 # count_files: prints what the plan would do with the files of the chosen backup. In doubt there are some.
 count_files() {
-    cx-restore run "${backup_options[@]}" --component files --recovery "$scratch/fates.json" --target "$kept/none" --dry-run --quiet \
-        --config /dev/null 2>/dev/null | jq -c .recovery | grep . || echo '{"files": 1, "aside_files": 1, "bytes": 0, "aside_bytes": 0}'
+    { # it ends with 1 if no backup has a path
+        cx-restore run "${backup_options[@]}" --component files --recovery "$scratch/fates.json" --target "$kept/none" --dry-run --quiet \
+            --config /dev/null 2>/dev/null || true
+    } | jq -c .recovery | grep . || echo '{"files": 1, "aside_files": 1, "bytes": 0, "aside_bytes": 0}'
 }
 
 # fetch_files DIRECTORY FILTER [OPTION…]: puts some files of the chosen backup there, whatever their fate.

@@ -394,7 +394,7 @@ static void complete_note(backup_rest *rest)
     json_object_set_new(rest->note, "exclude", cx_json_texts(&rest->exclude.patterns));
     json_array_foreach (json_object_get(rest->note, "problems"), at, problem) {
         cx_fail(&why, CX_UNAVAILABLE, "%s", cx_json_text_or_empty(problem, "reason"));
-        cx_faults_add(&rest->lacks, NULL, cx_json_text_or_empty(problem, "name"), &why);
+        cx_faults_add_doubt(&rest->lacks, NULL, cx_json_text_or_empty(problem, "name"), &why);
     }
 }
 

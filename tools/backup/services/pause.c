@@ -196,9 +196,9 @@ static bool begin_pause(void *arg, cx_create_reading *reading, cx_err *err)
                                                             : !await_restore(pause, err))
         return false;
     if (!run_described(pause, "backup.before", find_key(pause, "before"), before, &failure))
-        cx_faults_add(reading->missing, cx_manifest_files, "backup.before", &failure);
+        cx_faults_add_doubt(reading->missing, cx_manifest_files, "backup.before", &failure);
     if (!stop_units(pause, &reading->limit_ms, &failure))
-        cx_faults_add(reading->missing, cx_manifest_files, "backup.stop", &failure);
+        cx_faults_add_doubt(reading->missing, cx_manifest_files, "backup.stop", &failure);
     return true;
 }
 
@@ -234,7 +234,7 @@ static void end_pause(void *arg, cx_create_reading *reading)
     cx_err failure;
 
     if (reading->missing->total == 0 && !check_still_stopped(pause, &failure))
-        cx_faults_add(reading->missing, cx_manifest_files, "backup.stop", &failure);
+        cx_faults_add_doubt(reading->missing, cx_manifest_files, "backup.stop", &failure);
     if (pause->note == NULL || backup_pause_undo(pause, &failure)) {
         pause->has_restarted = has_units;
     } else {

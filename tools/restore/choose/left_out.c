@@ -1,6 +1,7 @@
 /* What a restore does not bring back although it is in the repository, or although the description names it. */
 #include <string.h>
 
+#include "base/shell_word.h"
 #include "choose.h"
 #include "policy/named_files.h"
 
@@ -75,12 +76,27 @@ static void add_other_backups(const restore_job *job, json_t *list)
     }
 }
 
+static void add_unread(const restore_job *job, json_t *list)
+{
+    CX_AUTO(cx_json_free) json_t *unread = cx_host_view_list_missing(&job->backup->view);
+
+    for (size_t i = 0; json_is_null(json_object_get(json_array_get(unread, i), "id")); i++) {
+        const char *path = cx_json_text_or_empty(json_array_get(unread, i), "path");
+        CX_AUTO(cx_free) char *word = cx_shell_word(path);
+        CX_AUTO(cx_free) char *command = cx_format("sudo caxton backup find %s", word);
+
+        restore_add_lack(list, path, "the backup could not read it, and no earlier one stands in",
+                         command);
+    }
+}
+
 void restore_list_left_out(restore_job *job, bool is_whole, json_t *list)
 {
     const cx_manifest *manifest = job->backup->manifest;
     CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
 
     restore_list_read_only(job, list);
+    add_unread(job, list);
     if (job->backup->view.is_of_host) {
         restore_list_left_out_of_host(job, list);
         return;

@@ -42,6 +42,8 @@ void restore_add_gaps(const restore_job *job)
 
 bool restore_is_lost(const restore_job *job, const char *path)
 {
+    CX_AUTO(cx_free) char *database = restore_database_of(path);
+
     for (size_t i = 0; job->backup->lost != NULL && i < job->components.count; i++) {
         CX_AUTO(cx_free) char *key = cx_format("%s/%s", job->components.items[i], path);
 
@@ -51,17 +53,12 @@ bool restore_is_lost(const restore_job *job, const char *path)
                 return true;
         }
     }
-    return false;
+    return cx_host_view_lacks(&job->backup->view, database);
 }
 
 int64_t restore_count_missing(const restore_backup *backup)
 {
-    const cx_host_view *view = &backup->view;
-    int64_t count = 0;
-
-    for (size_t i = 0; i < view->count; i++)
-        count += view->layers[i].has_path ? view->layers[i].manifest->missing : 0;
-    return count;
+    return cx_host_view_count_missing(&backup->view, true);
 }
 
 bool restore_check_whole(const restore_backup *backup, cx_err *err)

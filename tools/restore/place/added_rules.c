@@ -131,7 +131,7 @@ static const char *judge_by_backup(const restore_job *job, const cx_host_layer *
     const bool has_rules = layer->facts != NULL || layer->description != NULL;
     const json_t *backup = json_object_get(layer->description, "backup");
 
-    if (layer->manifest->missing > 0 || job->backup->view.unread.count > 0 ||
+    if (layer->is_unsure || job->backup->view.unread.count > 0 ||
         (layer->is_described && !has_rules) || restore_is_lost(job, candidate->path))
         return restore_read_in_part;
     if ((backup == NULL || json_is_true(json_object_get(backup, "exclude_caches"))) &&

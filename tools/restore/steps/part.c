@@ -100,10 +100,8 @@ static bool compare_places(const cx_run *run, restore_job *job, cx_err *err)
     return true;
 }
 
-static bool stage_folders(const cx_run *run, restore_job *job, cx_err *err)
+static bool stage_folders(restore_job *job, cx_err *err)
 {
-    const int64_t missing = restore_count_missing(job->backup);
-
     job->progress = cx_progress_start(job->progress_kind, job->is_asked ? "fetching" : "restoring",
                                       job->present.fetched_file_bytes, cx_now_ms());
     if (!restore_make_stages(job, err))
@@ -112,11 +110,6 @@ static bool stage_folders(const cx_run *run, restore_job *job, cx_err *err)
         return restore_keep_stages(job, err);
     job->progress.done = job->progress.total; /* hard links and lost files have no bytes */
     cx_progress_end(&job->progress, cx_now_ms());
-    if (missing > 0)
-        cx_remark(run,
-                  "%lld files or directories could not be read when the backup was made, and are "
-                  "not in it",
-                  (long long)missing);
     return true;
 }
 
@@ -136,6 +129,7 @@ static bool open_backup(const cx_run *run, const restore_options *option, restor
     bool needs_description = option->service != NULL && option->target == NULL;
 
     source.is_look = option->target != NULL;
+    source.completes = true;
     if (option->service != NULL)
         source.name = option->service;
     if (needs_description && !cx_service_find(job->config, option->service, service, err) &&
@@ -323,7 +317,7 @@ static bool fetch_part(const cx_run *run, restore_part *part, cx_err *err)
         (dumps->path != NULL && !restore_fetch_streams(job, dumps, err)) ||
         (job->database.is_chosen && !restore_pick_database(run, job, dumps->path, err)))
         return false;
-    if (job->place_count > 0 && !stage_folders(run, job, err)) {
+    if (job->place_count > 0 && !stage_folders(job, err)) {
         dumps->stays = job->resume.keeps_stages;
         return false;
     }

@@ -71,14 +71,15 @@ json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *l
                       "previous", cx_json_text(previous_of(place))));
     }
     return json_pack(
-        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:o, s:I, s:I, "
+        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:o, s:I, s:I, s:I, s:o, s:I, s:I, "
         "s:I, s:I, s:O, s:I, s:o, s:s, s:o}",
         "changed", is_whole || json_array_size(places) > 0, "id", job->backup->manifest->id,
         "node_id", job->backup->manifest->node_id, "created_at",
         cx_json_time(job->backup->manifest->created_ms), "restored", restored, "places", places,
         "previous", cx_json_text(previous), "verified",
         job->damaged.total == 0 && job->backup->lost == NULL, "started", started, "missing_count",
-        (json_int_t)restore_count_missing(job->backup), "attributes_lost",
+        (json_int_t)cx_host_view_count_missing(&job->backup->view, false), "unread",
+        cx_host_view_list_missing(&job->backup->view), "attributes_lost",
         (json_int_t)job->attributes_lost, "not_carried_over", (json_int_t)job->left.total,
         "withheld_count", (json_int_t)job->withheld.total, "withheld", withheld_to_json(job),
         "replaced_count", (json_int_t)restore_count_replaced(job), "unchanged_count",
@@ -193,6 +194,8 @@ void restore_remark_result(const cx_run *run, const restore_job *job, const json
     remark_older_parts(run, &job->backup->view);
     if (run->table && !run->is_format_given) /* the terminal's view has the rest */
         return;
+    if (cx_host_view_count_missing(&job->backup->view, false) > 0)
+        cx_remark(run, "the backup lacks what could not be read when it was made");
     for (size_t i = 0; i < job->place_count; i++)
         if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
             cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
