@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/io.h"
@@ -23,21 +24,29 @@ static struct flock choose_byte(const char *word)
         .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = (off_t)(number >> 2), .l_len = 1};
 }
 
-bool cx_restore_claim(const cx_config *config, const char *word, int *fd, cx_err *err)
+static bool open_claims(const cx_config *config, int *fd, cx_err *err)
 {
     CX_AUTO(cx_free) char *directory = cx_note_path(config, "", "");
     CX_AUTO(cx_free) char *path = cx_note_path(config, claims_name, "");
-    struct flock byte = choose_byte(word);
 
     if (!cx_make_folders(directory, 0755, NULL, err) || !cx_service_check_safe(directory, err))
         return false;
     *fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (*fd >= 0 && fcntl(*fd, F_OFD_SETLK, &byte) == 0)
+    return *fd >= 0 || cx_fail_errno(err, "lock %s", path);
+}
+
+bool cx_restore_claim(const cx_config *config, const char *word, int *fd, cx_err *err)
+{
+    struct flock byte = choose_byte(word);
+
+    if (!open_claims(config, fd, err))
+        return false;
+    if (fcntl(*fd, F_OFD_SETLK, &byte) == 0)
         return true;
     if (errno == EAGAIN)
         cx_fail(err, CX_BUSY, "another restore is at work");
     else
-        cx_fail_errno(err, "lock %s", path);
+        cx_fail_errno(err, "lock %s", claims_name);
     cx_fd_close(fd);
     return false;
 }
@@ -49,6 +58,56 @@ bool cx_restore_is_at_work(const cx_config *config, const char *id)
     struct flock byte = choose_byte(id);
 
     return fd >= 0 && fcntl(fd, F_OFD_GETLK, &byte) == 0 && byte.l_type != F_UNLCK;
+}
+
+static bool lock_word(int fd, const char *kind, const char *path, bool is_exclusive)
+{
+    CX_AUTO(cx_free) char *word = cx_format("%s %s", kind, path);
+    struct flock byte = choose_byte(word);
+
+    byte.l_type = is_exclusive ? F_WRLCK : F_RDLCK;
+    return fcntl(fd, F_OFD_SETLK, &byte) == 0 || errno != EAGAIN;
+}
+
+/* A backup reads "at" its path, and "below" each directory on the way. A restore forbids the same the other way round. Of a pattern
+ * it takes the directory above. */
+static bool lock_path(int fd, const char *given, bool is_restore)
+{
+    CX_AUTO(cx_free)
+    char *fixed = cx_strndup(given, is_restore ? strcspn(given, "*?[") : strlen(given));
+
+    if (strcmp(fixed, given) != 0 && strchr(fixed, '/') != NULL)
+        strrchr(fixed, '/')[1] = '\0';
+
+    CX_AUTO(cx_free) char *path = realpath(fixed, NULL) ?: cx_strdup(fixed);
+
+    if (strcmp(path, "/") == 0)
+        path[0] = '\0';
+    if (!lock_word(fd, is_restore ? "below" : "at", path, is_restore))
+        return false;
+    for (char *end = strchr(path, '\0'); end != NULL; end = strrchr(path, '/')) {
+        *end = '\0';
+        if (!lock_word(fd, is_restore ? "at" : "below", path, is_restore))
+            return false;
+    }
+    return true;
+}
+
+bool cx_restore_lock_paths(const cx_config *config, const json_t *paths, bool is_restore, int *fd)
+{
+    const json_t *path;
+    size_t at;
+    cx_err ignored;
+
+    if (json_array_size(paths) == 0 || config->path[0] == '\0' ||
+        !open_claims(config, fd, &ignored))
+        return true;
+    json_array_foreach (paths, at, path)
+        if (!lock_path(*fd, json_string_value(path) ?: "", is_restore)) {
+            cx_fd_close(fd);
+            return false;
+        }
+    return true;
 }
 
 char *cx_restore_note_name(const char *id)

@@ -89,9 +89,18 @@ static bool is_of_restore(const char *path)
            suffix[strlen(".new-") + (size_t)size] == '\0';
 }
 
+/* Tells whether a restore keeps units from starting by this file: its note, its hold, or a drop-in for that. */
+static bool is_hold(const char *path)
+{
+    const char *name = strstr(path, "/cx-restore.");
+
+    return name != NULL && (fnmatch("/cx-restore.*.hold*", name, FNM_PATHNAME) == 0 ||
+                            fnmatch("/cx-restore.unfinished*.json", name, FNM_PATHNAME) == 0);
+}
+
 bool cx_exclude_has(const cx_exclude *exclude, const char *path, bool is_folder)
 {
-    if (is_folder && is_of_restore(path))
+    if (is_folder ? is_of_restore(path) : is_hold(path))
         return true;
     for (size_t i = exclude->patterns.count; i-- > 0;) {
         const char *pattern = exclude->patterns.items[i];

@@ -13,7 +13,7 @@
 
 enum { CX_EXCLUDE_FILE_MAX = 1024 * 1024 };
 
-/* {0} leaves out only what restores keep in the directories that they merge into. */
+/* {0} leaves out only what restores keep in the directories that they merge into, and their holds. */
 typedef struct cx_exclude {
     cx_list
         patterns; /* the last one that matches decides; one that begins with ! keeps what it matches */

@@ -284,6 +284,11 @@ static bool leave_out(cx_walk *walk, struct place place, const char *path, const
     return true;
 }
 
+static bool may_read(const cx_walk_root *root, const char *path, cx_err *err)
+{
+    return root->may_read == NULL || root->may_read(root->may_read_arg, path, err);
+}
+
 static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *name, cx_err *err);
 
 struct first_name {
@@ -389,7 +394,8 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
         walk->skipped++;
         return true;
     }
-    if (!cx_tar_check_path(path, err) || !charge_owner(walk, place.root, path, &info, err) ||
+    if ((entry.kind != CX_TAR_FOLDER && !may_read(place.root, path, err)) ||
+        !cx_tar_check_path(path, err) || !charge_owner(walk, place.root, path, &info, err) ||
         (entry.kind == CX_TAR_LINK && !read_link(folder, name, path, &entry, err)))
         return leave_out(walk, place, path, err);
     entry.device = info.st_rdev;
@@ -448,6 +454,8 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
         return false;
     if (place.root->leaves_out != NULL)
         sift_names(place.root, fd, name, &names);
+    if (names.count > 0 && !may_read(place.root, name, err))
+        return leave_out(walk, place, name, err);
     cx_buffer_addf(&path, "%s%s", name, name[0] == '\0' ? "" : "/");
     folder_size = path.size;
     for (size_t i = 0; i < names.count; i++) {

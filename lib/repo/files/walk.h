@@ -63,6 +63,9 @@ typedef struct cx_walk_root {
     /* Whether this name in the directory `above`, which is open as `folder`, is left out. It is asked before the name is looked at. NULL: none is. */
     bool (*leaves_out)(void *arg, const char *above, int folder, const char *name);
     void *leaves_out_arg;
+    /* Fails for a file, or for the content of a directory, that is to count as unreadable. NULL: none is. */
+    bool (*may_read)(void *arg, const char *path, cx_err *err);
+    void *may_read_arg;
     bool optional;      /* it need not be there */
     bool may_be_closed; /* when it can't be read, a backup names it as missing and goes on */
     bool raw;           /* a database's -wal, -shm and -journal are files like any other: for a

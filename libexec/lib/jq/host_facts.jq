@@ -98,7 +98,24 @@ def no_things:
     ["swap", "user", "shell", "group", "member", "password", "end", "subuid", "key", "sudo", "sshd", "reach", "diversion", "CA",
      "debconf", "file", "resolver", "enabled", "masked", "image"] | to_object(.; {});
 
-[inputs | if startswith("{") then fromjson else split("\u001f") end] as $lines
+# Gives the lines as they would be without the restores that hold units and containers: a recovery must start those.
+def without_holds:
+    reduce (map(arrays | select(.[0] == "held")) | unique[]) as [$_, $unit, $uid, $container, $engine, $restart, $is_job] (.;
+        if $engine == "docker" then
+            map(if type == "object" and .containers then
+                    (.containers[] | select(.Name[1:] == $container)) |=
+                        (if $is_job == "" then .State += {Running: true, Restarting: false} else . end
+                         | if $restart == "" then . else .HostConfig.RestartPolicy = ($restart / ":" | {Name: .[0], MaximumRetryCount: (.[1] // "0" | tonumber)}) end)
+                else . end)
+        elif $is_job != "" then .
+        elif $engine == "podman" then . + [["podman", "root", $container, "by hand"]]
+        else
+            ((first(.[] | arrays | select(.[0] == "account" and .[2] == $uid)[1] + "/") // "") + $unit) as $name
+            | if ($unit | endswith(".service") | not) or any(.[] | arrays; .[:2] == ["detail", $name]) then .
+              else . + [["detail", $name, "simple", "running", "no", ""]] end
+        end);
+
+([inputs | if startswith("{") then fromjson else split("\u001f") end] | without_holds) as $lines
 | ([$lines[] | objects] | add) as $objects
 | ([$lines[] | arrays] | group_by(.[0]) | map({key: .[0][0], value: map(.[1:])}) | from_entries) as $records
 | def all_of($kind): $records[$kind] // [];

@@ -319,7 +319,9 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     const char *const replaced[] = {config->data_dir, config->cert_dir, config->policy_dir, NULL};
     CX_AUTO(cx_free) char *sealed_paths = NULL;
     const char *name;
-    CX_AUTO(backup_pause_close) backup_pause pause = {run, config, .lock_fd = -1};
+    CX_AUTO(backup_mixed_close)
+    backup_mixed mixed = {config, job->content, &layout.paths, .lock_fd = -1};
+    CX_AUTO(backup_pause_close) backup_pause pause = {run, config, .lock_fd = -1, .mixed = &mixed};
     CX_AUTO(backup_links_free) backup_links links = {.config = config};
     cx_create_spec spec = {
         .components = layout.components,
@@ -349,6 +351,7 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         return false;
     if (!backup_layout_open(run, config, repos, keys, job, &layout, err))
         return false;
+    backup_mixed_open(&mixed, layout.files, layout.components, layout.count);
     name = repos->items[0]->name;
     if (layout.paths.count > 0)
         spec.sealed_paths = sealed_paths = cx_seal_paths(&keys->names, &layout.paths);

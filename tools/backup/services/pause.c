@@ -141,7 +141,7 @@ static bool start_units(backup_pause *pause, cx_proc_spec spec, cx_err *err)
 
 static bool begin_note(backup_pause *pause, cx_err *err)
 {
-    bool is_locked = backup_pause_lock_note(pause, MINUTE_MS, err);
+    bool is_locked = backup_pause_lock_note(pause, 0, err);
 
     if (is_locked && pause->note != NULL && !backup_pause_undo(pause, err))
         cx_remark(pause->run, "left by an earlier backup of %s: %s", pause->name, err->message);
@@ -157,13 +157,6 @@ static bool begin_note(backup_pause *pause, cx_err *err)
     if (find_key(pause, "before") != NULL && find_key(pause, "after") != NULL)
         keep_quiet(pause, MAINTENANCE_QUIET_MINUTES * MINUTE_MS);
     return save_note(pause, err) && backup_start_guard(pause->config, pause->name, err);
-}
-
-/* A backup with nothing to undo needs no directory of notes, so only another holder of the lock stops it. */
-static bool await_restore(backup_pause *pause, cx_err *err)
-{
-    return cx_service_lock_data(pause->config, pause->name, MINUTE_MS, &pause->lock_fd, err) ||
-           err->code != CX_BUSY;
 }
 
 static bool stop_units(backup_pause *pause, int64_t *limit_ms, cx_err *err)
@@ -192,8 +185,11 @@ static bool begin_pause(void *arg, cx_create_reading *reading, cx_err *err)
     cx_err failure;
 
     pause->targets = reading->targets;
-    if (has_stop(pause) || find_key(pause, "after") != NULL ? !begin_note(pause, err)
-                                                            : !await_restore(pause, err))
+    if (!backup_mixed_begin(pause->mixed, pause->run, reading->targets, &pause->lock_fd, err))
+        return false;
+    if (pause->service == NULL)
+        return true;
+    if ((has_stop(pause) || find_key(pause, "after") != NULL) && !begin_note(pause, err))
         return false;
     if (!run_described(pause, "backup.before", find_key(pause, "before"), before, &failure))
         cx_faults_add_doubt(reading->missing, cx_manifest_files, "backup.before", &failure);
@@ -233,6 +229,9 @@ static void end_pause(void *arg, cx_create_reading *reading)
     bool has_units = json_array_size(json_object_get(pause->note, "units")) > 0;
     cx_err failure;
 
+    backup_mixed_end(pause->mixed);
+    if (pause->service == NULL)
+        return;
     if (reading->missing->total == 0 && !check_still_stopped(pause, &failure))
         cx_faults_add_doubt(reading->missing, cx_manifest_files, "backup.stop", &failure);
     if (pause->note == NULL || backup_pause_undo(pause, &failure)) {
@@ -253,7 +252,7 @@ static void end_pause(void *arg, cx_create_reading *reading)
 bool backup_pause_open(backup_pause *pause, const backup_job *job, cx_create_spec *spec,
                        cx_err *err)
 {
-    if (job->content == NULL || job->content->service == NULL || pause->run->dry_run)
+    if (job->content == NULL || pause->run->dry_run)
         return true;
     pause->service = job->content->service;
     pause->name = cx_json_text_or_empty(pause->service, "service");
@@ -276,8 +275,8 @@ void backup_pause_close(backup_pause *pause)
 bool backup_pause_lock_note(backup_pause *pause, int64_t wait_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *directory = cx_note_path(pause->config, "", "");
-    bool is_locked =
-        cx_service_lock_data(pause->config, pause->name, wait_ms, &pause->lock_fd, err);
+    bool is_locked = pause->lock_fd >= 0 || cx_service_lock_data(pause->config, pause->name,
+                                                                 wait_ms, &pause->lock_fd, err);
     cx_err ignored;
 
     cx_json_free(&pause->note);

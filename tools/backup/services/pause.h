@@ -11,6 +11,7 @@
 #pragma once
 
 #include "backup/common/backup.h"
+#include "mixed.h"
 #include "repo/write/target.h"
 
 enum { BACKUP_RETRY_MAX_MS = 23 * 3600 * 1000 }; /* after a failure; the next night has its try */
@@ -28,6 +29,7 @@ typedef struct backup_pause {
     cx_err refusal; /* why the units must not be stopped; code 0: they may be */
     bool has_restarted;
     cx_targets *targets; /* whose marks are renewed while a command runs; may be NULL */
+    backup_mixed *mixed; /* NULL: in the guard */
     cx_faults faults;    /* of the undoing, which leave the backup itself whole */
 } backup_pause;
 
