@@ -239,7 +239,7 @@ id_of() {
         $'Id=shop.target\nConsistsOf=web.service mail.service' Id=mail.service >units
 
     run -0 jq -c -L "$BATS_TEST_DIRNAME/../../libexec/lib/jq" --rawfile units units 'include "restore_users";
-        find_users({$units, processes: "", containers: [], sockets: "", mariadb: "", own_pid: "1"}) | map(.unit)' \
-        <<<'{"paths": ["/srv/shop"], "databases": [], "units": []}'
+        find_users({$units, processes: "", containers: [], sockets: "", mariadb: "", clues: "", held: [], services: [], own_pid: "1"}) | map(.unit)' \
+        <<<'{"paths": ["/srv/shop"], "databases": [], "container_databases": [], "units": []}'
     assert_output '["mail.service","web.service"]'
 }

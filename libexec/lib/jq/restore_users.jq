@@ -1,12 +1,13 @@
 # The rules of restore-users: who uses the files and databases of a restore, and whether all works afterwards.
 #
-# The question has `paths`, `databases` and `container_databases` that are replaced, whether PHP is among those files, and
-# the `units` that a service file names.
+# The question has the `paths`, `sqlite` files, `databases` and `container_databases` that are replaced, whether PHP is among those
+# files, and the `units` that a service file names. The database "" means all of its server.
 # A user is {name, unit} or {name, container, engine, project}, with a name for people. It may have:
 #
 #   user                 whose own systemd has the unit
-#   is_job               it is stopped, but only its timer starts it again
-#   has_restored_unit    systemd must read its files anew
+#   is_job               the restore does not start it again
+#   is_idle              it need not be stopped, but a boot would start it, or other users by it. So it is only held
+#   restart              the policy by which Docker would start it at a boot
 
 def rows: split("\n")[];
 def is_within($folder): . == $folder or startswith($folder + "/");
@@ -21,7 +22,7 @@ def is_database_server: test("^(postgres|postmaster|mariadbd|mysqld|mongod|redis
 
 # cx, the ways into this host, what starts other people's programs, and the databases' servers.
 def is_never_stopped:
-    test("^(cx-|caxton|run-cx-|systemd-|NetworkManager|openvpn|wg-quick|ifup@|(serial-)?getty@|user@)")
+    test("^(cx-|caxton|run-cx-|compose-project(-log)?@|systemd-|NetworkManager|openvpn|wg-quick|ifup@|(serial-)?getty@|user@)")
     or test("^(sshd?|dropbear|tailscaled|networking|dbus|cron|atd|docker|containerd|podman|postgresql|mariadb|mysqld?|mongod|redis(-server)?|valkey(-server)?)[@.]");
 
 # ---- the facts
@@ -32,7 +33,7 @@ def read_processes:
         if $kind == "cgroup" then
             .[$pid].owner //= ($text | first(
                 capture("/(docker|libpod)[-/](?<id>[0-9a-f]{64})").id,
-                (capture("/user@(?<uid>[0-9]+)\\.service/(.*/)?(?<unit>[^/]+\\.service)") | "\(.uid) \(.unit)"),
+                (capture("/user@(?<uid>[0-9]+)\\.service/(.*/)?(?<unit>[-A-Za-z0-9_.:@\\\\]+\\.service)") | "\(.uid) \(.unit)"),
                 capture("/(?<unit>[^/]+\\.service)(/|$)").unit, null))
         elif $kind == "comm" or $kind == "cwd" then .[$pid][$kind] = $text
         elif $kind == "cmdline" then .[$pid].cmdline += [$text]
@@ -45,15 +46,32 @@ def read_units: [split("\n\n")[] | [rows | capture("^(?<key>[^=]+)=(?<value>.*)"
 def named_paths: scan("(?:^|[ =:])(/[^ ;:]*)")[0];
 def listed($keys): .[$keys[]] // "" | splits(" ") | select(. != "") | fromjson? // .;
 
+def name_of: .Name | ltrimstr("/");
+def project_of: .labels["com.docker.compose.project"];
+def is_running: .ActiveState | IN("active", "activating", "reloading");
+
+# What another restore holds counts as it was before, so that whichever restore ends last starts it.
+def read_facts($texts):
+    $texts | .processes |= read_processes | .units |= read_units
+    | .clues |= reduce (rows / "\t" | select(length == 2)) as [$place, $word] ({}; .[$place] += [$word])
+    | .containers[].restart |= (if .Name == "on-failure" and .MaximumRetryCount > 0 then "on-failure:\(.MaximumRetryCount)"
+                                else .Name | if IN("always", "on-failure") then . else null end end)
+    | reduce .held[] as $user (.;
+        if $user.container then (.containers[] | select(name_of == $user.container)) += {is_running: ($user.is_idle | not), restart: $user.restart}
+        elif $user.user or $user.is_idle or .units[$user.unit] == null then .
+        else .units[$user.unit].ActiveState = "active" end);
+
 # ---- who is connected
+
+def is_among($databases): any($databases[]; . == "") or IN($databases[]);
 
 # Gives "ADDRESS:PORT" for each client by TCP, and {pid} for each process of a server that has a client by a socket.
 def connections($facts; $question):
     ($facts.processes | to_entries[] | .key as $pid | .value | select(.comm == "postgres")
      | $question[if .owner | IN($facts.containers[].Id) then "container_databases" else "databases" end] as $databases | .cmdline[0] // ""
-     | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))") | select(.database | IN($databases[]))
+     | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))") | select(.database | is_among($databases))
      | if .address then "\(.address):\(.port)" else {$pid} end),
-    ($facts.mariadb | rows / "\t" | select(.[0] | IN($question.databases[]))[1]
+    ($facts.mariadb | rows / "\t" | select(.[0] | is_among($question.databases))[1]
      | if contains(":") then . else {pid: ($facts.processes | to_entries[] | select(.value.comm | IN("mariadbd", "mysqld")).key)} end);
 
 def connected_owners($facts; $question):
@@ -68,10 +86,77 @@ def connected_owners($facts; $question):
             ($facts.containers[] | select(any(.NetworkSettings.Networks[]?; .IPAddress == $address)).Id)
       end;
 
-# ---- who uses the files
+# ---- who connects only for moments
 
-# PHP holds no file between two requests, but keeps what it has compiled.
+# PHP holds no file and no connection between two requests, but keeps what it has compiled.
 def runs_php: (.comm | startswith("php-fpm")) or any(.files[]; . == "/libphp");
+
+# The words that show a client or a driver of each kind of database. A variable such as DB_NAME fits any server.
+def drivers: {postgresql: "postgres|psql|psycopg|pgsql|libpq|pgdatabase|pg_restore", mariadb: "maria|mysql", sqlite: "sqlite"};
+def any_driver: "database|db_?name";
+
+def quote_pattern: gsub("(?<sign>[^A-Za-z0-9_/[:^ascii:]])"; "\\" + .sign);
+def clue_pattern:
+    [(.sqlite[]? | quote_pattern), (.databases[], .container_databases[] | select(. != "") | "(?<![A-Za-z0-9_])\(quote_pattern)(?![A-Za-z0-9_])"),
+     "(?i:\([drivers[], any_driver] | join("|")))" | select(contains("\n") | not)] | join("|");
+def words_of($pattern): match($pattern; "g").string;
+
+# Gives [{owner, texts, places, files, is_php}]: what each process, and each unit that has none now, says of itself. `places` are keys
+# of the clues, and `files` those of them that are to be read.
+def sources:
+    [(.processes | to_entries[] | .key as $pid | .value | select(.owner | strings | sub("^[0-9]+ "; "") | is_never_stopped | not)
+      | {owner, texts: (.cmdline + .files), places: ["/proc/\($pid)/environ"], is_php: runs_php,
+         files: [".env", (.cmdline[:20][] | scan("[^ ;=\"']*[./][^ ;=\"']+")) | "/proc/\($pid)/\(if startswith("/") then "root" else "cwd/" end)\(.)"][:20]}),
+     (.units[] | select((.Id | is_never_stopped | not) and .ExecStart and .SubState != "exited")
+      | {owner: .Id, texts: [.ExecStart], places: [.Id],
+         files: [(listed(["ExecStart", "EnvironmentFiles"]) | strings | named_paths), (.WorkingDirectory // "" | select(startswith("/")) + "/.env")]})];
+
+# Gives [{owner, words, paths, php_drivers}]. The words are those of clue_pattern.
+def suspects($facts; $question):
+    ($question | clue_pattern) as $pattern
+    | $facts | sources | group_by(.owner)
+    | map({owner: .[0].owner, words: ([.[] | (.texts[] | words_of($pattern)), $facts.clues[.places[], .files[]][]?] | unique),
+           paths: [.[].texts[] | named_paths], php_drivers: [.[] | select(.is_php).texts[] | select(test("^/(lib[a-z0-9]+|mysqlnd)$"))]});
+
+def server_kind: if test("^post(gres|master)") then "postgresql" elif test("^(mariadb|mysql)") then "mariadb" else empty end;
+
+# Gives {kind, container} for each container that is a database's server.
+def container_servers($facts):
+    [$facts.processes[] | select(.comm | is_database_server) | {kind: (.comm | server_kind), owner}] | unique[]
+    | .owner as $id | {kind, container: ($facts.containers[] | select(.Id == $id))};
+
+# Gives {kind, names, container} for each server that may have the replaced databases. One on the host has no container.
+def replaced_servers($facts; $question):
+    ($question | select(.databases != []) | {names: .databases, kind: ([.units[] | server_kind] | if . == [] then "postgresql", "mariadb" else .[] end)}),
+    ($question | select(.container_databases != []) | ([.units[] | capture("^compose-project@(?<name>[^.]+)").name][0]) as $project
+     | container_servers($facts) | select(.container | project_of == $project) | .names = $question.container_databases);
+
+# A container whose project has a server of its own uses that one.
+def may_reach($facts; $server):
+    def networks: .NetworkSettings.Networks // {} | keys - ["none"];
+    . as $owner | [$facts.containers[] | select(.Id == $owner)] as [$client]
+    | if $client and $server.container and ($client | networks | any(IN($server.container | networks[]))) then true
+      elif $client and any(container_servers($facts); .kind == $server.kind and (.container | project_of | values) == ($client | project_of)) then false
+      else $server.container | . == null or any(.NetworkSettings.Ports[]?; . != null) or IN("host"; networks[]) end;
+
+def has_driver($words): any(.[]; test($words; "i"));
+
+# Whoever names the database and has a driver for it is taken for a writer. PHP needs only the driver, since it serves all sites.
+def passing_owners($facts; $question):
+    [replaced_servers($facts; $question)] as $servers | ($question.sqlite // []) as $files
+    | select($servers + $files != []) | suspects($facts; $question)[] | . as $suspect
+    | select(any($servers[]; . as $server | drivers[.kind] as $driver
+                 | (($suspect.php_drivers | has_driver($driver))
+                    or ($suspect.words | if IN(""; $server.names[]) then has_driver($driver)
+                                         else any(IN($server.names[])) and has_driver($driver + "|" + any_driver) end))
+                   and ($suspect.owner | may_reach($facts; $server)))
+             or ($files != [] and (.owner | endswith(".service"))
+                 and ((.php_drivers | has_driver(drivers.sqlite)) or any(.words[]; IN($files[]))
+                      or ((.words | has_driver(drivers.sqlite)) and any(.paths[] | ., sub("/[^/]*$"; ""); is_home($files)))))
+             or ((.words | has_driver(drivers.sqlite))
+                 and any($facts.containers[] | select(.Id == $suspect.owner).Mounts[]? | select(.RW).Source; . as $mount | any($files[]; is_within($mount))))).owner;
+
+# ---- who uses the files
 
 def process_owners($facts; $question):
     $facts.processes[] | select(.owner // "" | endswith(".service"))
@@ -90,12 +175,10 @@ def container_owners($facts; $paths): $facts.containers[] | select(any(.Mounts[]
 # The unit of a Compose project would stop its database, too.
 def named_owners($facts):
     (if test("\\.(service|socket|timer|path)$") then . else . + ".service" end) as $unit
-    | (capture("^compose-project@(?<name>[^.]+)").name as $project | $facts.containers[] | select(.labels["com.docker.compose.project"] == $project).Id)
+    | (capture("^compose-project@(?<name>[^.]+)").name as $project | $facts.containers[] | select(project_of == $project).Id)
       // $unit;
 
 # ---- what is stopped for them
-
-def name_of: .Name | ltrimstr("/");
 
 # The unit that runs a container would start it again.
 def runner($facts):
@@ -103,13 +186,29 @@ def runner($facts):
     // first($facts.processes[] | select((.comm | IN("docker", "podman")) and any(.cmdline[]; IN("run", "start"))
         and any(.cmdline[]; IN($name, "--name=" + $name))).owner | strings | select(is_never_stopped | not)) // null;
 
-def is_running: .ActiveState | IN("active", "activating", "reloading");
-
 # A stop spreads to the units that depend on this one, but a start does not. A target only passes it on: its start would start more.
 def with_dependents($units):
     def grow: ([.[], ($units[.[]] | objects | listed(["TriggeredBy", "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf"]) | select($units[.] | is_running))]
         | unique) as $all | if $all == . then . else $all | grow end;
     [.] | grow | map(select(endswith(".target") | not));
+
+def unit_user: {name: "the unit \(.Id)", unit: .Id};
+def runs_compose: .ExecStart // "" | test("(docker|podman)[- ]compose");
+
+def container_user:
+    {name: "the container \(name_of)", container: name_of, engine, project: project_of}
+    + if .engine == "docker" and .restart then {restart} else {} end
+    + if .is_running then {} else select(.restart) | {is_idle: true, is_job: true} end;
+
+# Gives the units that would start this container at a boot. Their stop would take its database along. A backup has the policies
+# of Podman in its files, so those are not changed.
+def starters($facts):
+    . as $container | .labels["com.docker.compose.project.working_dir"] as $directory
+    | $facts.units[]
+    | select(.Id == "compose-project@\($container | project_of).service"
+             or (.Id == "podman-restart.service" and $container.engine == "podman" and $container.restart)
+             or ($directory and runs_compose and any(.WorkingDirectory // "", (.ExecStart | named_paths); is_within($directory))))
+    | select(is_running or .UnitFileState == "enabled") | unit_user + {is_idle: true, is_job: (is_running | not)};
 
 def users_for($facts; $spared):
     . as $owner | [$facts.containers[] | select(.Id == $owner)] as [$container]
@@ -117,27 +216,34 @@ def users_for($facts; $spared):
       elif $container then
           ($container | runner($facts)) as $unit
           | if $unit then $unit | users_for($facts; $spared)
-            else $container | select(.is_removed | not) | {name: "the container \(name_of)", container: name_of, engine, project: .labels["com.docker.compose.project"]} end
-      elif contains(" ") then (. / " ") as [$user, $unit] | {name: "the unit \($unit) of the user \($user)", $unit, $user}
+            else $container | select(.is_removed | not) | container_user, starters($facts) end
+      elif contains(" ") then
+          (. / " ") as [$user, $unit] | select("/run/user/\($user)/systemd/transient/\($unit)" | IN($facts.transient | rows) | not)
+          | {name: "the unit \($unit) of the user \($user)", $unit, $user}
       else
           with_dependents($facts.units) | select(all(.[]; IN($spared[]) or is_never_stopped | not))[] | $facts.units[.] | objects
           # One that has failed gets another try with the restored files.
-          | select(is_running or (.ActiveState == "failed" and .Type != "oneshot"))
-          | {name: "the unit \(.Id)", unit: .Id} + if .Type == "oneshot" and .SubState != "exited" then {is_job: true} else {} end
+          | if is_running or (.ActiveState == "failed" and .Type != "oneshot") then
+                unit_user + if .Type == "oneshot" and .SubState != "exited" then {is_job: true} else {} end
+            else select(.UnitFileState == "enabled") | unit_user + {is_idle: true, is_job: true} end
       end;
 
 def spared_owners($facts):
     ($facts.processes | .[$facts.own_pid].owner, (.[] | select(.comm | is_database_server).owner)) | strings
     | ., (. as $id | $facts.containers[] | select(.Id == $id) | runner($facts) | strings);
 
+# The `load` of a service needs the units that its streams name.
+def loading_units($facts; $question):
+    $facts.services[].services[].backup.streams[]?.unit[]? | select(IN($question.units[])) | named_owners($facts);
+
+# A transient unit could not be started again.
 def find_users($texts):
-    . as $question | ($texts | .processes |= read_processes | .units |= read_units) as $facts
-    | [spared_owners($facts),
-       ($facts.units[] | select(.DefaultDependencies == "no" or (.ExecStart // "" | test("(docker|podman)[- ]compose"))).Id)] as $spared
+    . as $question | read_facts($texts) as $facts
+    | [spared_owners($facts), loading_units($facts; $question),
+       ($facts.units[] | select(.DefaultDependencies == "no" or .Transient == "yes" or runs_compose).Id)] as $spared
     | [process_owners($facts; $question), unit_owners($facts; .paths), container_owners($facts; .paths), connected_owners($facts; $question),
-       (.units[] | named_owners($facts)) | strings]
-    | [unique[] | users_for($facts; $spared)] | unique
-    | map(if any($question.paths[]; contains("/systemd")) then .has_restored_unit = true else . end);
+       passing_owners($facts; $question), (.units[] | named_owners($facts)) | strings]
+    | [unique[] | users_for($facts; $spared) | .name as $name | first($facts.held[] | select(.name == $name)) // .] | unique;
 
 # ---- commands
 

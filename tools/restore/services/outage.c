@@ -1,11 +1,13 @@
 #include "outage.h"
 
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/interrupt.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
@@ -18,16 +20,29 @@ enum {
     OUTPUT_MAX = 4 * 1024 * 1024,
     QUIET_MS = 15 * 60 * 1000,
     ANSWER_SIZE = 64,
-    LOCK_MS = 60 * 1000
+    LOCK_MS = 60 * 1000,
+    BACKUP_MS = 60 * 60 * 1000,
+    LOOK_MS = 500
 };
 
-/* Runs a command of restore-users. answer (may be NULL) gets a new reference. */
-static bool call_script(const char *command, const json_t *question, json_t **answer,
-                        const cx_config *config, cx_err *err)
+static const cx_config *config_of(const restore_outage *outage)
 {
+    return outage->way_back.config;
+}
+
+/* Runs a command of restore-users. `more` (may be NULL) is added to the question. answer (may be NULL) gets a new reference. */
+static bool call_script(const restore_outage *outage, const char *command, const json_t *more,
+                        json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *question = json_pack("{s:O, s:O, s:o}", "users", outage->users, "idle", outage->idle,
+                                 "hold", cx_json_text(outage->hold));
+
+    json_object_update(question, (json_t *)more);
+
     CX_AUTO(cx_free) char *program = cx_script_path("lib/restore-users");
     CX_AUTO(cx_free) char *input = cx_json_line(question);
-    CX_AUTO(cx_free) char *variable = cx_format("CX_CONFIG=%s", config->path);
+    CX_AUTO(cx_free) char *variable = cx_format("CX_CONFIG=%s", config_of(outage)->path);
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     const cx_proc_spec spec = {.argv = (const char *const[]){program, command, NULL},
                                .env = (const char *const[]){variable, NULL},
@@ -51,13 +66,10 @@ static char *list_names(const json_t *users)
     size_t at;
 
     json_array_foreach (users, at, user)
-        cx_buffer_addf(&names, "%s%s", at > 0 ? ", " : "", cx_json_text_or_empty(user, "name"));
+        if (json_object_get(user, "is_idle") == NULL)
+            cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "",
+                           cx_json_text_or_empty(user, "name"));
     return cx_buffer_take_text(&names);
-}
-
-static const cx_config *config_of(const restore_outage *outage)
-{
-    return outage->way_back.config;
 }
 
 /* ---- the note */
@@ -113,6 +125,7 @@ bool restore_outage_open(restore_outage *outage, const char *id, const char *com
     catch_hangup();
     outage->is_asked &= !outage->run->dry_run && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
     outage->users = json_array();
+    outage->idle = json_array();
     outage->locks = json_array();
     outage->earlier = json_array();
     json_array_foreach (notes, at, note) {
@@ -159,6 +172,7 @@ void restore_outage_close(restore_outage *outage)
     release_backups(outage);
     cx_json_free(&outage->locks);
     cx_json_free(&outage->users);
+    cx_json_free(&outage->idle);
     cx_json_free(&outage->note);
     cx_json_free(&outage->earlier);
     cx_free(&outage->hold);
@@ -173,8 +187,10 @@ static void add_users(restore_outage *outage, const json_t *users)
     size_t at;
 
     json_array_foreach (users, at, user)
-        if (cx_json_find(outage->users, "name", cx_json_text_or_empty(user, "name")) == NULL)
-            json_array_append(outage->users, user);
+        if (cx_json_find(outage->users, "name", cx_json_text_or_empty(user, "name")) == NULL &&
+            cx_json_find(outage->idle, "name", cx_json_text_or_empty(user, "name")) == NULL)
+            json_array_append(json_object_get(user, "is_idle") ? outage->idle : outage->users,
+                              user);
 }
 
 bool restore_outage_find(restore_outage *outage, const json_t *scope, cx_err *err)
@@ -190,18 +206,20 @@ bool restore_outage_find(restore_outage *outage, const json_t *scope, cx_err *er
         outage->no_notes = *err;
         cx_fd_close(&outage->way_back.claim_fd);
     }
-    json_array_foreach (outage->earlier, at, note)
+    json_array_foreach (outage->earlier, at, note) {
         add_users(outage, json_object_get(note, "stopped"));
+        add_users(outage, json_object_get(note, "idle"));
+    }
     if (scope == NULL || geteuid() != 0 || config_of(outage)->path[0] == '\0')
         return true;
-    if (!call_script("find", scope, &found, config_of(outage), err))
+    if (!call_script(outage, "find", scope, &found, err))
         return false;
 
     CX_AUTO(cx_free) char *names = list_names(found);
 
     if (outage->may_stop)
         add_users(outage, found);
-    else if (json_array_size(found) > 0)
+    else if (names[0] != '\0')
         cx_remark(outage->run, "these use the data, and are not stopped: %s", names);
     return true;
 }
@@ -245,12 +263,8 @@ bool restore_outage_confirm(const restore_outage *outage, const char *plan, cx_e
 
 static bool switch_users(const restore_outage *outage, const char *verb, cx_err *err)
 {
-    CX_AUTO(cx_json_free)
-    json_t *question =
-        json_pack("{s:O, s:o}", "users", outage->users, "hold", cx_json_text(outage->hold));
-
-    return json_array_size(outage->users) == 0 ||
-           call_script(verb, question, NULL, config_of(outage), err);
+    return json_array_size(outage->users) + json_array_size(outage->idle) == 0 ||
+           call_script(outage, verb, NULL, NULL, err);
 }
 
 /* Their users are in the new note. A record that the restore does not go on with no longer fits the data. */
@@ -274,6 +288,27 @@ static bool drop_earlier(const restore_outage *outage, cx_err *err)
     return true;
 }
 
+/* Keeps out the backups of these paths that belong to no service of the record. */
+static bool await_readers(restore_outage *outage, cx_err *err)
+{
+    const json_t *paths = json_object_get(outage->note, "paths");
+    const int64_t until_ms = cx_now_ms() + restore_step_ms(outage->run, BACKUP_MS);
+    int fd = -1;
+
+    for (int tries = 0; !cx_restore_lock_paths(config_of(outage), paths, true, &fd); tries++) {
+        if (tries == 0)
+            cx_remark(outage->run, "waiting: a backup reads these files");
+        if (cx_interrupted())
+            return cx_fail(err, CX_INTERRUPTED, "interrupted");
+        if (cx_now_ms() >= until_ms)
+            return cx_fail(err, CX_BUSY, "a backup still reads these files; no data was restored");
+        poll(NULL, 0, LOOK_MS);
+    }
+    if (fd >= 0)
+        json_array_append_new(outage->locks, json_integer(fd));
+    return true;
+}
+
 bool restore_outage_begin(restore_outage *outage, const json_t *services, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = list_names(outage->users);
@@ -289,8 +324,11 @@ bool restore_outage_begin(restore_outage *outage, const json_t *services, cx_err
         if (fd >= 0)
             json_array_append_new(outage->locks, json_integer(fd));
     }
+    if (!await_readers(outage, err))
+        return false;
     signal(SIGHUP, SIG_IGN); /* a switch that has begun is better ended */
     json_object_set(outage->note, "stopped", outage->users);
+    json_object_set(outage->note, "idle", outage->idle);
     if (json_array_size(outage->users) > 0) {
         json_object_set_new(outage->note, "quiet_until", cx_json_time(cx_wall_ms() + QUIET_MS));
         cx_remark(outage->run, "stopping %s. If this is cut off, the same command goes on", names);
@@ -345,8 +383,8 @@ bool restore_outage_judge(restore_outage *outage, json_t *worked, bool demands_n
                           json_t *document)
 {
     CX_AUTO(cx_json_free)
-    json_t *question = json_pack("{s:O, s:O?, s:b}", "users", outage->users, "worked", worked,
-                                 "demands_nothing", demands_nothing);
+    json_t *question =
+        json_pack("{s:O?, s:b}", "worked", worked, "demands_nothing", demands_nothing);
     json_t *verdict = NULL, *names = json_array(), *item;
     bool is_well = true;
     cx_err err;
@@ -363,7 +401,7 @@ bool restore_outage_judge(restore_outage *outage, json_t *worked, bool demands_n
                             cx_json_figure((double)outage->duration_ms / 1000));
         cx_remark(outage->run, "started again; asking the sites and checks");
     }
-    if (!call_script("judge", question, &verdict, config_of(outage), &err))
+    if (!call_script(outage, "judge", question, &verdict, &err))
         verdict = json_pack("[{s:s, s:o, s:b, s:b}]", "name", "the sites and checks", "message",
                             cx_json_text(err.message), "is_ok", false, "is_demanded", true);
     json_array_foreach (verdict, at, item)

@@ -15,6 +15,7 @@ typedef struct restore_outage {
     json_t *earlier;  /* the notes of the cut restores that this one ends */
     bool is_resumed;  /* one of them has the same command */
     json_t *users;    /* those to stop, and those that the earlier restores have left stopped */
+    json_t *idle;     /* those that are only kept from starting */
     char *hold;
     cx_err no_notes; /* why none are kept */
     int lock_fd;     /* one switch at a time */
