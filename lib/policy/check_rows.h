@@ -263,6 +263,12 @@ CHECK(RAID, "raid", "node", .flags = CX_IS_HOST,
       .command = "cat /proc/mdstat", .runs_on_host = true,
       .alerts = {{"raid_degraded", "critical", "", "0s", "a software RAID has a failed or missing disk"}})
 
+CHECK(UNFINISHED_RESTORE, "unfinished_restore", "node", .unit = "restores", .flags = CX_IS_HOST,
+      .meaning = "Critical while a restore has been cut off or has failed half-way. It gives the command that ends the "
+                 "restore, and the one that takes it back.",
+      .alerts = {{"restore_unfinished", "critical", "", "0s",
+                  "a restore has stopped half-way: its users stay stopped, and no backup saves its data"}})
+
 CHECK(CLOCK, "clock", "node", .flags = CX_IS_HOST,
       .meaning = "Warns when the host's clock is not synchronised.",
       .command = "timedatectl", .runs_on_host = true,

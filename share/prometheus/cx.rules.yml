@@ -317,6 +317,12 @@ groups:
           summary: "raid_degraded on {{ $labels.node_id }}"
           description: "a software RAID has a failed or missing disk"
           runbook: "cat /proc/mdstat"
+      - alert: restore_unfinished
+        expr: "max by (job, node_id) ((cx_check_status{name=\"unfinished_restore\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "restore_unfinished on {{ $labels.node_id }}"
+          description: "a restore has stopped half-way: its users stay stopped, and no backup saves its data"
       - alert: clock_not_synchronised
         expr: "max by (job, node_id) ((cx_check_status{name=\"clock\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 10m

@@ -591,6 +591,32 @@ char *cx_health_name_busiest(const json_t *node, cx_check_kind kind)
     return cx_buffer_take_text(&text);
 }
 
+void cx_health_check_restores(const cx_health_policy *policy, const char *node_id,
+                              const json_t *restores, json_t *checks)
+{
+    const json_t *restore;
+    size_t i;
+
+    if (restores == NULL) /* an earlier release */
+        return;
+
+    verdict result = begin_verdict(CX_CHECK_UNFINISHED_RESTORE);
+
+    json_array_foreach (restores, i, restore) {
+        const char *take_back = json_string_value(json_object_get(restore, "take_back"));
+        cx_buffer text = {0};
+
+        cx_buffer_addf(&text, "%s. To end it: `%s`", cx_json_text_or_empty(restore, "message"),
+                       cx_json_text_or_empty(restore, "command"));
+        if (take_back != NULL)
+            cx_buffer_addf(&text, " or take it back: `%s`", take_back);
+        add_part(&result, json_string_value(json_object_get(restore, "id")) ?: "restore",
+                 CX_HEALTH_CRITICAL, cx_buffer_take_text(&text));
+    }
+    end_verdict(&(host){.policy = policy, .node_id = node_id, .checks = checks}, &result,
+                count_parts(&result), "no restore has stopped half-way");
+}
+
 void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
                           int64_t wall_ms, json_t *checks)
 {
@@ -617,6 +643,8 @@ void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *
         check_units(&subject);
     check_memory(&subject);
     check_raids(&subject);
+    cx_health_check_restores(policy, node->node_id, json_object_get(subject.facts, "cut_restores"),
+                             checks);
     check_clock(&subject);
     check_reboot(&subject);
     cx_health_check_updates(policy, node->node_id, subject.facts, wall_ms, checks);

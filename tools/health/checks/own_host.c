@@ -6,6 +6,7 @@
 #include "base/time.h"
 #include "config/address.h"
 #include "config/workstation.h"
+#include "health/host/cut_restores.h"
 #include "host_checks.h"
 #include "judge.h"
 #include "service/notes.h"
@@ -100,6 +101,45 @@ bool health_has_needless_ports(const cx_config *config, const json_t *cluster)
            (config->ports == CX_PORTS_UNCHOSEN && config->bootstrap_expect == 1 &&
             !(cx_address_is_loopback(config->bind_addr) &&
               cx_address_is_loopback(config->api_addr)));
+}
+
+static json_t *make_leftover(const char *node_id, const json_t *restore)
+{
+    static const char *const keys[] = {"command", "take_back"};
+    json_t *commands = json_array();
+
+    for (size_t i = 0; i < CX_COUNT(keys); i++)
+        if (json_object_get(restore, keys[i]) != NULL)
+            json_array_append_new(commands,
+                                  json_pack("{s:O, s:s}", "command",
+                                            json_object_get(restore, keys[i]), "node_id", node_id));
+    return json_pack("{s:O, s:o}", "message", json_object_get(restore, "message"), "commands",
+                     commands);
+}
+
+void health_check_own_restores(const cx_config *config, const cx_health_policy *policy,
+                               json_t *checks)
+{
+    CX_AUTO(cx_json_free) json_t *restores = geteuid() == 0 ? host_list_cut_restores(config) : NULL;
+    CX_AUTO(cx_json_free) json_t *fresh = json_array(), *leftovers = json_array();
+    json_t *item;
+    size_t at;
+
+    cx_health_check_restores(policy, config->node_id, restores, fresh);
+    if (json_array_size(fresh) == 0)
+        return;
+    json_array_foreach (restores, at, item)
+        json_array_append_new(leftovers, make_leftover(config->node_id, item));
+    if (json_array_size(leftovers) > 0)
+        json_object_set(json_array_get(fresh, 0), "leftovers", leftovers);
+    json_array_foreach (checks, at, item)
+        if (cx_json_has_text(item, "name", cx_check_name(CX_CHECK_UNFINISHED_RESTORE)) &&
+            cx_json_has_text(item, "node_id", config->node_id)) {
+            json_array_set(checks, at, json_array_get(fresh, 0));
+            return;
+        }
+    if (json_array_size(leftovers) > 0)
+        json_array_extend(checks, fresh);
 }
 
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks)

@@ -15,5 +15,9 @@ void health_add_access(const cx_config *config, cx_health health, const cx_err *
 char *health_find_kit(const cx_config *config);
 /* Appends the checks of the host and its services, from the file that cx-service-checks writes. */
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks);
+/* For root: judges `unfinished_restore` of this host anew, from its own notes. That is never late, and its commands can be trusted,
+ * so they become `leftovers`. */
+void health_check_own_restores(const cx_config *config, const cx_health_policy *policy,
+                               json_t *checks);
 /* Whether this host is alone in `cluster` (GET /api/v1/cluster, or NULL), and listens to the network although nobody has chosen that. */
 bool health_has_needless_ports(const cx_config *config, const json_t *cluster);

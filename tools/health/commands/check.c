@@ -19,7 +19,6 @@
 #include "runs/client.h"
 #include "service/notes.h"
 #include "service/old_copies.h"
-#include "service/restores.h"
 #include "silence.h"
 
 enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
@@ -253,8 +252,6 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     json_t *warnings = has_summary ? health_list_task_warnings(session->config) : NULL;
     CX_AUTO(cx_json_free)
     json_t *old_copies = has_summary ? cx_old_copies_list(session->config) : NULL;
-    CX_AUTO(cx_json_free)
-    json_t *restores = has_summary ? cx_restores_unfinished(session->config) : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
@@ -263,7 +260,6 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
                            .kit_path = kit_path,
                            .task_warnings = warnings,
                            .old_copies = old_copies,
-                           .restores = restores,
                            .has_needless_ports =
                                has_summary &&
                                health_has_needless_ports(session->config, session->cluster),
@@ -393,8 +389,12 @@ static bool run_checks(cx_run *run, const struct check_options *option, health_p
 
     if (option->nagios && option->prometheus)
         return cx_fail(err, CX_USAGE, "--nagios and --prometheus exclude each other");
-    if (check(run, option, parts, &session, err))
+    if (check(run, option, parts, &session, err)) {
+        if (parts.node && (session.api == NULL ||
+                           json_object_get(session.nodes, session.config->node_id) != NULL))
+            health_check_own_restores(session.config, &session.policy, session.checks);
         return print_checks(run, option, parts, &session, err);
+    }
     if (!option->nagios || err->code == CX_INTERRUPTED)
         return false;
 

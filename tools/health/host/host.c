@@ -15,6 +15,7 @@
 #include "base/time.h"
 #include "busiest.h"
 #include "clock.h"
+#include "cut_restores.h"
 #include "filesystems.h"
 #include "health/visitors/follow.h"
 #include "loop/pool.h"
@@ -302,6 +303,7 @@ static json_t *gather_facts(host_watch *watch)
     add_boot(watch, uptime_ms, facts);
     add_memory(watch, uptime_ms, facts);
     add_hardware(watch, facts);
+    json_object_set_new(facts, "cut_restores", host_list_cut_restores(watch->config));
     add_reboot(watch, cx_wall_ms() - uptime_ms, facts);
     updates_watch_look(watch->updates, facts);
     json_object_set(facts, "visitors", visitors_watch_facts(watch->visitors));

@@ -166,6 +166,7 @@ static bool add_long_commands(const summary_problem *problem, cx_buffer *out)
 {
     if (!cx_json_has_text(problem->check, "name", "failed_messages") &&
         !cx_json_has_text(problem->check, "name", "site_ports") &&
+        !cx_json_has_text(problem->check, "name", "unfinished_restore") &&
         !cx_json_has_text(problem->check, "name", "websites_watched"))
         return false;
     add_with_commands(problem->messages.items[0], out);
@@ -498,21 +499,6 @@ static void add_task_notes(const json_t *warnings, cx_buffer *out)
     }
 }
 
-static void add_restore_note(const json_t *restore, cx_buffer *out)
-{
-    const json_t *stopped = json_object_get(restore, "stopped"), *user;
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    size_t at;
-
-    cx_buffer_add_text(&text, "a restore has begun, and has not ended");
-    json_array_foreach (stopped, at, user)
-        cx_buffer_addf(&text, "%s%s", at == 0 ? ". It has stopped " : ", ",
-                       cx_json_text_or_empty(user, "name"));
-    cx_buffer_add_text(out, "\n");
-    flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
-    layout_command(out, "If it was cut off:", cx_json_text_or_empty(restore, "command"));
-}
-
 /* The copy of a few small files is not worth a note. */
 static void add_old_copies_note(const json_t *copies, cx_buffer *out)
 {
@@ -579,8 +565,6 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
         add_ports_note(out);
     add_host_notes(facts->checks, out);
     add_task_notes(facts->task_warnings, out);
-    for (size_t i = 0; i < json_array_size(facts->restores); i++)
-        add_restore_note(json_array_get(facts->restores, i), out);
     add_old_copies_note(facts->old_copies, out);
     add_older_kit_note(facts->checks, out);
     if (facts->kit_path != NULL)

@@ -19,7 +19,6 @@ typedef struct summary_facts {
     const char *kit_path;        /* of a recovery kit that lies on this host; or NULL */
     const json_t *task_warnings; /* checks/task_warnings.h; NULL: none */
     const json_t *old_copies;    /* service/old_copies.h; NULL: none */
-    const json_t *restores;      /* the unfinished ones */
     bool has_needless_ports;     /* checks/own_host.h */
 } summary_facts;
 
