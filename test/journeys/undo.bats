@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A bad deploy is undone with one command, and that is taken back: for Python with PostgreSQL, PHP with MariaDB, and SQLite in a
-# unit and in a container.
+# unit and in a container. No confirmed write is lost on the way, and no boot serves the data of a restore that was cut off.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of terminal.bash
 # bats file_tags=long
 
@@ -30,7 +30,8 @@ END
         printf "[Service]\nUser=shop\nExecStart=sh -c \"sleep infinity | psql postgres\"\n" >other.service
         cd /; runuser -u postgres -- psql -q -c "CREATE ROLE shop LOGIN" -c "CREATE DATABASE shop OWNER shop"
         runuser -u shop -- psql -q -c "CREATE TABLE products AS SELECT unnest(ARRAY[\$\$hat\$\$, \$\$sock\$\$]) AS name"
-        systemctl start shop.socket shop worker other'
+        for unit in shop.socket shop.service worker.service; do printf "[Install]\nWantedBy=multi-user.target\n" >>$unit; done
+        systemctl enable --quiet --now shop.socket shop worker; systemctl start other'
 }
 
 # PHP never looks at a file again once it has compiled it.
@@ -57,6 +58,36 @@ install_notes() {
             sh -c "exec sqlite3 /data/notes.db <>/run/container/sql"' >&2
 }
 
+# A till connects only for each write, and notes it in its ledger once that is confirmed. Each kind of database has one in a unit, and
+# one in a container.
+install_tills() {
+    local kind
+    import_image node-1 till /usr/bin/{sqlite3,mariadb} '/usr/lib/postgresql/*/bin/psql' <<<$'#!/bin/sh\nexec "$@"'
+    on node-1 install -D /dev/stdin /usr/local/till/write <<'END'
+#!/bin/sh
+trap 'exit 0' TERM
+until [ -e "/run/ledgers/$1.halt" ]; do
+    row=$(cat /proc/sys/kernel/random/uuid)
+    if "$2" "INSERT INTO sales VALUES ('$row')"; then echo "$row" >>"/run/ledgers/$1"; fi
+    sleep 0.1
+done
+END
+    on node-1 bash -ec 'mkdir /run/ledgers /srv/till; cd /usr/local/till
+        printf "#!/bin/sh\nexec psql -XAtq -U root till -c \"\$1\"\n" >postgresql
+        printf "#!/bin/sh\nexec mariadb -N -u root -S /run/mysqld/mysqld.sock cash -e \"\$1\"\n" >mariadb
+        printf "#!/bin/sh\nexec sqlite3 -cmd \".timeout 9000\" /srv/till/sales.db \"\$1\"\n" >sqlite
+        chmod +x *; mariadb -e "CREATE DATABASE cash"
+        env -C / runuser -u postgres -- psql -q -c "CREATE ROLE root LOGIN" -c "CREATE DATABASE till OWNER root"'
+    for kind in postgresql mariadb sqlite; do
+        on node-1 "/usr/local/till/$kind" 'CREATE TABLE sales (id char(36))'
+        on node-1 tee "/etc/systemd/system/till-$kind.service" >/dev/null <<<"[Service]
+            ExecStart=/usr/local/till/write unit /usr/local/till/$kind"
+        on node-1 docker create --name "till-$kind" --network none -v /usr/local/till:/usr/local/till:ro -v /srv/till:/srv/till \
+            -v /run/ledgers:/run/ledgers -v /run/postgresql:/run/postgresql -v /run/mysqld:/run/mysqld \
+            till /usr/local/till/write container "/usr/local/till/$kind" >&2
+    done
+}
+
 setup_file() {
     [[ ${CX_DEBIAN-} != bookworm ]] || skip "the disk of Debian 12 has no Docker and no PHP"
     begin_journey 1
@@ -64,6 +95,7 @@ setup_file() {
     install_shop
     install_blog
     install_notes
+    install_tills
     on node-1 tee /etc/nginx/sites-enabled/default >/dev/null <<<'
         server { listen 80; server_name shop.example.org; location / { proxy_pass http://127.0.0.1:8001; } }
         server { listen 80; server_name blog.example.org; location / { proxy_pass http://127.0.0.1:8002; } }'
@@ -103,8 +135,8 @@ started_at() { # UNIT…
     on node-1 systemctl show --value --property ActiveEnterTimestampMonotonic "$@"
 }
 
-undo_shop() { # [PREFIX]
-    as_user node-1 "sudo ${1-} caxton restore --path /srv/shop --database shop --exact --at $NOON --stop-users"
+undo_shop() {
+    as_user node-1 "sudo caxton restore --path /srv/shop --database shop --exact --at $NOON"
 }
 
 @test "undo: one command and one answer make the shop answer as before, and the printed command brings the deploy back" {
@@ -127,11 +159,11 @@ undo_shop() { # [PREFIX]
     assert_equal "$(describe_shop)" "$before"
 }
 
-@test "undo: without a terminal and the option nothing is stopped, and the site that still fails makes the exit status 1" {
+@test "undo: with --no-stop-users nothing is stopped, and the site that still fails makes the exit status 1" {
     local started
     deploy_shop
     started=$(started_at shop)
-    run -1 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/shop --exact --at $NOON"
+    run -1 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/shop --exact --at $NOON --no-stop-users"
     assert_json '[.verdict[] | select(.is_ok | not).name]' '["the site http://shop.example.org/"]'
     assert_equal "$(started_at shop)" "$started"
     undo_shop
@@ -142,14 +174,67 @@ undo_shop() { # [PREFIX]
         systemctl restart apache2'
     assert_equal "$(visit blog)" 500
 
-    run -0 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/blog --database blog --exact --at $NOON --stop-users"
+    run -0 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/blog --database blog --exact --at $NOON"
     validate_schema cx-restore-run
     assert_json .stopped '["the unit apache2.service","the unit mailer.service"]'
     assert_equal "$(visit blog)" "hello 200"
 
     as_user node-1 "$(jq -r .take_back <<<"$output")"
     assert_equal "$(visit blog) $(on node-1 mariadb -Ne 'SELECT head FROM blog.posts')" "500 hello"
-    as_user node-1 "sudo caxton restore --path /srv/blog --database blog --service mariadb --at $NOON --stop-users"
+    as_user node-1 "sudo caxton restore --path /srv/blog --database blog --service mariadb --at $NOON"
+}
+
+@test "undo: PHP is stopped for a database of its driver, though it holds no connection, and a transient unit is spared" {
+    on node-1 systemd-run --quiet --unit passing sh -c 'sleep infinity | mariadb blog'
+    run -0 --separate-stderr as_user node-1 "sudo caxton restore --database blog --at $NOON --dry-run"
+    assert_json .stopped '["the unit apache2.service","the unit mailer.service"]'
+    run -0 --separate-stderr as_user node-1 "sudo caxton restore --service postgresql --at $NOON --dry-run"
+    assert_json '.stopped | map(select(test("other|worker|apache2|mailer")))' '["the unit other.service","the unit worker.service"]'
+    on node-1 systemctl stop passing
+}
+
+have_tills_written() { # more than these LINES
+    (($(on node-1 grep -c '' /run/ledgers/unit) > $1 && $(on node-1 grep -c '' /run/ledgers/container) > $1))
+}
+
+have_tills_halted() { # KIND
+    ! on node-1 systemctl is-active --quiet "till-$1" && [[ $(on node-1 docker inspect --format '{{.State.Running}}' "till-$1") == false ]]
+}
+
+# restore_under_tills KIND OPTION terminal|yes|script: the way back shows what the kept copy has.
+restore_under_tills() {
+    local command="sudo caxton restore $2 --at $NOON" rows
+    on node-1 sh -ec 'cd /run/ledgers; rm -f *; touch unit container; systemctl start "$0"; docker start "$0"' "till-$1"
+    wait_until 60 have_tills_written 2
+    case $3 in
+        terminal) enter node-1 "$command" && reply "[y/N]" y && await_end ;;
+        yes) enter node-1 "$command --yes" && await_end ;;
+        script) run -0 as_user node-1 "$command" ;;
+    esac
+    assert_output --regexp "container.+till-$1.*unit.+till-$1"
+    wait_until 60 have_tills_written "$(on node-1 grep -hc '' /run/ledgers/{unit,container} | sort -n | tail -n 1)"
+    on node-1 touch /run/ledgers/{unit,container}.halt
+    wait_until 60 have_tills_halted "$1"
+
+    rows=$(on node-1 "/usr/local/till/$1" 'SELECT id FROM sales')
+    as_user node-1 "sudo caxton restore --take-back $(grep -oP -- '--take-back \K[\w-]+' <<<"$output" | tail -n 1)"
+    rows+=$'\n'$(on node-1 "/usr/local/till/$1" 'SELECT id FROM sales')
+    assert_equal "$(on node-1 cat /run/ledgers/{unit,container} | grep -vxFf <(echo "$rows"))" ""
+}
+
+@test "undo: each write that a till has noted is in PostgreSQL or in the kept copy" {
+    restore_under_tills postgresql "--database till" terminal
+    restore_under_tills postgresql "--database till" script
+}
+
+@test "undo: each write that a till has noted is in MariaDB or in the kept copy" {
+    restore_under_tills mariadb "--database cash" yes
+    restore_under_tills mariadb "--database cash" script
+}
+
+@test "undo: each write that a till has noted is in the SQLite file or in the kept copy" {
+    restore_under_tills sqlite "--path /srv/till/sales.db" terminal
+    restore_under_tills sqlite "--path /srv/till" script
 }
 
 # ask_notes NAME SQL: prints the answer of the application itself.
@@ -164,7 +249,7 @@ ask_notes() {
     local name
     for name in unit container; do
         assert_equal "$(ask_notes "$name" 'INSERT INTO notes VALUES (2);')" 1,2
-        run -0 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/$name --exact --at $NOON --stop-users"
+        run -0 --separate-stderr as_user node-1 "sudo caxton restore --path /srv/$name --exact --at $NOON"
         assert_json '.stopped | length' 1
         assert_equal "$(ask_notes "$name" 'INSERT INTO notes VALUES (3);')" 1,3
         assert_equal "$(on node-1 sqlite3 "/srv/$name/notes.db" 'SELECT group_concat(id) FROM notes')" 1,3
@@ -208,11 +293,15 @@ END
     done
 }
 
-# The first hard link that the restore makes is that of a replaced file.
-kill_after_database() {
+# cut_restore OPTIONS: the first hard link that the restore makes is that of a replaced file.
+cut_restore() {
     gcc -shared -fPIC -o "$MACHINES/node-1/run-crash.so" "$CX_ROOT/test/crash.c"
     on node-1 sh -c 'printf "\001" >/run/plan; truncate -s 32 /run/plan; chmod 666 /run/plan'
-    run ! undo_shop "env LD_PRELOAD=/run-crash.so CX_CRASH=/run/plan CX_CRASH_CALLS='linkat '"
+    run ! as_user node-1 "sudo env LD_PRELOAD=/run-crash.so CX_CRASH=/run/plan CX_CRASH_CALLS='linkat ' caxton restore $1"
+}
+
+kill_after_database() {
+    cut_restore "--path /srv/shop --database shop --exact --at $NOON"
     on node-1 env -C / runuser -u shop -- psql -c 'SELECT name FROM products'
     assert_equal "$(visit shop | grep -o '...$')" 502
 }
@@ -239,11 +328,56 @@ kill_after_database() {
     started=$(on node-1 docker inspect --format '{{.State.StartedAt}}' shop-db-1 wiki)
 
     for name in "--path /home/ops/site --database shop --service shop" "--database wiki"; do
-        run -0 --separate-stderr as_user node-1 "sudo caxton restore $name --at $saved --stop-users"
+        run -0 --separate-stderr as_user node-1 "sudo caxton restore $name --at $saved"
         [[ $name != *shop ]] || assert_json .stopped '["the container shop-web-1"]'
         assert_equal "$(($(shop_sql node-1 'TABLE uploads') + $(wiki_sql 'SELECT id FROM pages')))" 3
         as_user node-1 "$(jq -r .take_back <<<"$output")"
         assert_equal "$(shop_sql node-1 'TABLE uploads') $(wiki_sql 'SELECT id FROM pages')" "2 2"
     done
     assert_equal "$(on node-1 docker inspect --format '{{.State.StartedAt}}' shop-db-1 wiki)" "$started"
+}
+
+list_users() {
+    on node-1 sh -c 'systemctl is-active shop.socket shop worker compose-project@shop; systemctl --user --machine ops@ is-active viewer
+        docker inspect --format "{{.State.Status}}/{{.HostConfig.RestartPolicy.Name}}" gallery' | xargs
+}
+
+has_paged() {
+    as_user node-1 'sudo caxton alerts --json' | jq -e '.alerts | any(.name == "restore_unfinished" and .severity == "critical" and .state == "firing")'
+}
+
+@test "undo: after a power cut in two restores, a user stays stopped until the last one that holds it has ended" {
+    local before saved running
+    before=$(describe_shop)
+    on node-1 docker run --detach --name gallery --restart always --network none -v /srv/shop:/shop -v /home/ops/site:/site shop/front sleep 1d
+    as_user node-1 'install -D /dev/stdin .config/systemd/user/viewer.service; sudo loginctl enable-linger ops' \
+        <<<$'[Service]\nWorkingDirectory=/srv/shop\nExecStart=sleep infinity\n[Install]\nWantedBy=default.target'
+    wait_until 60 on node-1 systemctl --user --machine ops@ enable --now viewer
+    as_user node-1 'sudo caxton backup now' >&2
+    saved=$(date -u +%FT%T.%3NZ)
+    running=$(list_users)
+    deploy_shop
+    as_user node-1 'echo deployed >site/index.html'
+    cut_restore "--path /srv/shop --database shop --exact --at $saved"
+    cut_restore "--path /home/ops/site --exact --at $saved"
+    power_off node-1
+    power_on node-1
+    on node-1 systemctl is-system-running --wait || true
+    assert_equal "$(list_users)" "inactive inactive inactive inactive inactive exited/no"
+    wait_until 120 has_paged
+
+    run -1 as_user node-1 'sudo caxton backup create --wait 5m --service rest-of-host'
+    assert_output --partial srv/shop
+    run on node-1 cat /var/lib/caxton-services/rest-of-host.host.json
+    assert_json '[.inventory.container.gallery, (.running | map(select(test("viewer"))))]' '["running",["ops/viewer.service"]]'
+
+    run -1 --separate-stderr as_user node-1 'sudo caxton status'
+    mapfile -t commands < <(jq -r '.advice[] | select(.check == "unfinished_restore").command' <<<"$output")
+    assert_equal "${#commands[@]}" 4
+    run as_user node-1 "${commands[0]}"
+    assert_equal "$(list_users)" "active active active inactive active exited/no"
+    assert_equal "$(describe_shop)" "$before"
+    as_user node-1 "${commands[3]}"
+    assert_equal "$(list_users)" "$running"
+    assert_equal "$(on node-1 find /etc/systemd /var/lib/caxton-services -name 'cx-restore.*.hold*')" ""
 }
