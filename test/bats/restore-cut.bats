@@ -46,14 +46,16 @@ list_saved() { # ID
     cx-backup create --service www
 }
 
-@test "a backup leaves out the dump of a database whose restore was cut off" {
-    echo "backup: {paths: [$WWW], streams: {one.sql: {save: [echo, one]}, two.sql: {save: [echo, two]}}}" >etc/services/www.yaml
-    cx-backup create --service www
-    echo '{"version": 1, "id": "x", "stopped": [], "paths": [], "databases": [{"service": "www", "stream": "one.sql", "name": "shop"}]}' \
+@test "while the restore of a database has not ended, the last dump of its service stays the newest" {
+    echo "backup: {streams: {all.sql: {save: [echo, rows]}}}" >etc/services/store.yaml
+    cx-backup create --service store
+    echo '{"version": 1, "id": "x", "command": "restore --database shop", "stopped": [], "paths": [], "databases": [{"service": "store"}]}' \
         >data-services/cx-restore.unfinished.x.json
 
-    run -1 --separate-stderr cx-backup create --service www
-    assert_json '[(.missing[] | .component, .path), (.components[] | select(.name == "streams").files)]' '["streams","one.sql",1]'
+    run -75 cx-backup create --service store
+    assert_output --partial "--database shop"
+    assert_equal "$(backup_count)" 1
+    cx-backup create --service www
 }
 
 @test "the backups of a service and of a path wait for a switch, and one of other files does not" {

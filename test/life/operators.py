@@ -221,7 +221,7 @@ def undo_deploy(cluster, host):
     for name in ["code", "theme"]:
         add_local_service(cluster, host, name, f"backup: {{paths: [/srv/site/{name}]}}\n", f"date | install -D /dev/stdin /srv/site/{name}/saved")
     host.machine.as_root("date | tee /srv/site/code/added /srv/site/theme/added").check()
-    cluster.run("back=$(sudo caxton restore --path /srv/site/code --path /srv/site/theme --exact --stop-users | jq -er .take_back)"
+    cluster.run("back=$(sudo caxton restore --path /srv/site/code --path /srv/site/theme --exact | jq -er .take_back)"
                 " && test ! -e /srv/site/code/added && $back && sudo rm /srv/site/code/added /srv/site/theme/added", host)
 
 

@@ -351,7 +351,7 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         return false;
     if (!backup_layout_open(run, config, repos, keys, job, &layout, err))
         return false;
-    backup_mixed_open(&mixed, layout.files, layout.components, layout.count);
+    backup_mixed_open(&mixed, layout.files);
     name = repos->items[0]->name;
     if (layout.paths.count > 0)
         spec.sealed_paths = sealed_paths = cx_seal_paths(&keys->names, &layout.paths);

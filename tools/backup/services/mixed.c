@@ -20,12 +20,6 @@ static const char *service_of(const backup_mixed *mixed)
     return json_string_value(json_object_get(mixed->content->service, "service"));
 }
 
-static bool fail_mixed(const char *what, cx_err *err)
-{
-    return cx_fail(err, CX_BUSY,
-                   "a restore of %s has not ended: sudo caxton status says how to end it", what);
-}
-
 /* ---- what is left out */
 
 static bool may_read(void *arg, const char *path, cx_err *err)
@@ -33,11 +27,9 @@ static bool may_read(void *arg, const char *path, cx_err *err)
     const backup_mixed *mixed = arg;
 
     for (size_t i = 0; i < mixed->patterns.count; i++)
-        if (cx_scope_names(mixed->patterns.items[i], path)) {
-            CX_AUTO(cx_free) char *absolute = cx_format("/%s", path);
-
-            return fail_mixed(absolute, err);
-        }
+        if (cx_scope_names(mixed->patterns.items[i], path))
+            return cx_fail(err, CX_BUSY, "a restore of /%s has not ended: see sudo caxton status",
+                           path);
     return true;
 }
 
@@ -60,51 +52,34 @@ static void add_path(backup_mixed *mixed, const char *path)
     }
 }
 
-static bool is_mixed_dump(const backup_mixed *mixed, const json_t *notes, const char *stream)
+/* No earlier backup stands in for a dump that is left out. So the service gets no backup, as when its dump fails. */
+static bool check_dumps(const backup_mixed *mixed, const json_t *note, cx_err *err)
 {
-    const json_t *note, *database;
-    size_t at, number;
+    const json_t *database =
+        mixed->content->service != NULL && mixed->content->stream_count > 0
+            ? cx_json_find(json_object_get(note, "databases"), "service", service_of(mixed))
+            : NULL;
 
-    json_array_foreach (notes, at, note)
-        json_array_foreach (json_object_get(note, "databases"), number, database)
-            if (cx_json_has_text(database, "service", service_of(mixed)) &&
-                cx_json_has_text(database, "stream", stream))
-                return true;
-    return false;
+    return database == NULL ||
+           cx_fail(err, CX_BUSY, "%s is not saved, since this restore has not ended: %s",
+                   service_of(mixed), cx_json_text_or_empty(note, "command")) ||
+           cx_hint(err, "sudo caxton status says how to end it");
 }
 
-static void choose_dumps(backup_mixed *mixed, const json_t *notes)
-{
-    const backup_content *content = mixed->content;
-    cx_err why;
-
-    cx_faults_free(&mixed->lacks);
-    mixed->dumps->stream_count = 0;
-    for (size_t i = 0; i < content->stream_count; i++) {
-        CX_AUTO(cx_free) char *what = cx_format("a database of %s", service_of(mixed));
-
-        if (is_mixed_dump(mixed, notes, content->streams[i].path)) {
-            fail_mixed(what, &why);
-            cx_faults_add(&mixed->lacks, NULL, content->streams[i].path, &why);
-        } else {
-            mixed->streams[mixed->dumps->stream_count++] = content->streams[i];
-        }
-    }
-    mixed->dumps->lacks = mixed->lacks.total > 0 ? &mixed->lacks : NULL;
-}
-
-static void read_notes(backup_mixed *mixed)
+static bool read_notes(backup_mixed *mixed, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *notes = cx_restores_unfinished(mixed->config);
     const json_t *note, *path;
     size_t at, number;
 
     cx_list_free(&mixed->patterns);
-    json_array_foreach (notes, at, note)
+    json_array_foreach (notes, at, note) {
+        if (!check_dumps(mixed, note, err))
+            return false;
         json_array_foreach (json_object_get(note, "paths"), number, path)
             add_path(mixed, json_string_value(path) ?: "");
-    if (mixed->dumps != NULL)
-        choose_dumps(mixed, notes);
+    }
+    return true;
 }
 
 /* ---- the wait */
@@ -141,21 +116,12 @@ static bool is_any_at_work(const cx_config *config)
 
 /* ---- public */
 
-void backup_mixed_open(backup_mixed *mixed, cx_walk_root *roots, cx_create_component *components,
-                       size_t count)
+void backup_mixed_open(backup_mixed *mixed, cx_walk_root *roots)
 {
     for (size_t i = 0; roots != NULL && i < mixed->paths->count; i++) {
         roots[i].may_read = may_read;
         roots[i].may_read_arg = mixed;
     }
-    for (size_t i = 0; i < count; i++)
-        if (components[i].stream_count > 0 && mixed->content->service != NULL) {
-            mixed->dumps = &components[i];
-            mixed->streams = cx_alloc(components[i].stream_count, sizeof *mixed->streams);
-            memcpy(mixed->streams, components[i].streams,
-                   components[i].stream_count * sizeof *mixed->streams);
-            components[i].streams = mixed->streams;
-        }
 }
 
 bool backup_mixed_begin(backup_mixed *mixed, const cx_run *run, struct cx_targets *targets,
@@ -174,8 +140,7 @@ bool backup_mixed_begin(backup_mixed *mixed, const cx_run *run, struct cx_target
         cx_targets_renew(targets);
         poll(NULL, 0, LOOK_MS);
     }
-    read_notes(mixed);
-    return true;
+    return read_notes(mixed, err);
 }
 
 void backup_mixed_end(backup_mixed *mixed)
@@ -187,6 +152,4 @@ void backup_mixed_close(backup_mixed *mixed)
 {
     backup_mixed_end(mixed);
     cx_list_free(&mixed->patterns);
-    cx_free(&mixed->streams);
-    cx_faults_free(&mixed->lacks);
 }
