@@ -58,7 +58,8 @@ static void assert_findings(const char *key, json_t *fact, const char *expected)
     assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
     assert_true(cx_time_parse(NOW, &wall_ms, &err));
     cx_health_check_host(&policy, &(cx_health_node){.node_id = "n", .node = node}, wall_ms, checks);
-    assert_int_equal(json_array_size(checks), strcmp(key, "updates") == 0 ? 11 : 10);
+    assert_int_equal(json_array_size(checks),
+                     strcmp(key, "updates") == 0 || strcmp(key, "cut_restores") == 0 ? 11 : 10);
     cx_buffer_add_text(&text, "");
     json_array_foreach (checks, i, check)
         if (strcmp(cx_json_text_or_empty(check, "status"), "ok") != 0)
@@ -212,6 +213,14 @@ static void a_raid_that_lacks_a_disk_is_named_and_one_that_is_checked_is_not(voi
                 "[{'name':'md0','degraded':false,'disks':'[UU]'},{'name':'md1','degraded':true,"
                 "'disks':'[U_]'},{'name':'md2','degraded':false,'disks':''}]");
     assert_findings("raids", host_parse_raids(mdstat), "raid warning: the RAID md1 ");
+}
+
+static void a_restore_that_was_cut_off_is_critical_and_has_both_commands(void **state)
+{
+    (void)state;
+    assert_findings("cut_restores", parse("[]"), "");
+    assert_findings("cut_restores", parse("[{'message':'cut','command':'on','take_back':'back'}]"),
+                    "unfinished_restore critical: cut. To end it: `on` or take it back: `back`");
 }
 
 static void a_failed_unit_is_named_unless_another_check_has_it(void **state)
@@ -392,6 +401,7 @@ int main(void)
         cmocka_unit_test(a_kill_is_reported_for_an_hour_and_old_ones_are_not),
         cmocka_unit_test(pressure_counts_when_all_processes_wait),
         cmocka_unit_test(a_raid_that_lacks_a_disk_is_named_and_one_that_is_checked_is_not),
+        cmocka_unit_test(a_restore_that_was_cut_off_is_critical_and_has_both_commands),
         cmocka_unit_test(a_failed_unit_is_named_unless_another_check_has_it),
         cmocka_unit_test(only_bad_ends_that_follow_each_other_closely_are_a_crash_loop),
         cmocka_unit_test(each_end_of_the_shared_table_is_bad_or_not),
