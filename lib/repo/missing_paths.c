@@ -25,7 +25,6 @@ void cx_missing_paths_seal(const cx_faults *faults, const cx_list *unmounted,
         .sealed = cx_base64(cx_buffer_bytes(&sealed)),
         .mark = cx_hex((cx_bytes){mark, sizeof mark}),
         .since_ms = manifest->created_ms,
-        .count = (int64_t)(faults->path_count + unmounted->count),
         .others = (int64_t)(faults->total - faults->path_count),
     };
     if (previous != NULL && previous->missing_paths.sealed != NULL &&

@@ -152,7 +152,19 @@ assert_disk_comes_back() {
     assert_disk_comes_back
 }
 
-@test "so does the disk of a service that has other paths, too" {
+# bats test_tags=long
+@test "0.7.0 reads a backup that names its unread paths; --exact moves nothing after one of 0.7.0, which only counts them" {
+    local old
+    old=$(build_release 0.7.0 build/cx-backup)/build
+    save key
+    assert_equal "$("$old/cx-backup" dump --name site "$SITE/index")" old
+    PATH=$old:$PATH save key
+    touch "$SITE/perhaps-unread"
+    run -1 --separate-stderr cx-restore run --path "$SITE" --exact
+    assert_json '[.added_count, .spared_count, .missing_count]' '[0,2,1]'
+}
+
+@test "a service that has other paths, too, gets the files of its disk that is not mounted any more" {
     make_server
     put host/etc/shop.conf
     echo "backup: {paths: [/etc/shop.conf, /mnt/disk]}" >etc/services/shop.yaml
@@ -161,4 +173,29 @@ assert_disk_comes_back() {
     for _ in 1 2; do inside host 'cx-backup create --service shop'; done
     run -0 --separate-stderr inside host 'cx-restore run --service shop --no-services'
     assert_equal "$(state host/mnt/disk)" "photo:old shop/cart:old"
+}
+
+@test "so does a service that has written to the empty mount point, until the loss is confirmed" {
+    make_server
+    echo "backup: {paths: [/mnt/disk/shop]}" >etc/services/shop.yaml
+    inside host 'cx-backup create --service shop && cx-backup create --service rest-of-host'
+    rm host.disk
+    install -D /dev/stdin host/mnt/disk/shop/order <<<newer
+    inside host 'cx-backup create --service shop && cx-restore run --service shop --target /first'
+    assert_equal "$(state host/first/mnt/disk)" "shop/cart:old shop/order:newer"
+    inside host 'cx-backup create --service rest-of-host --allow-missing && cx-backup create --service shop
+        cx-restore run --service shop --target /second'
+    assert_equal "$(state host/second/mnt/disk)" "shop/order:newer"
+}
+
+@test "a new, empty disk that is saved before the restore still gets the files of the old one" {
+    make_server
+    inside host 'cx-backup create --service rest-of-host'
+    rm host.disk
+    run -1 inside host 'cx-backup create --service rest-of-host'
+    mkfs.ext4 -q host.disk 2M
+    for _ in 1 2; do inside host 'cx-backup create --service rest-of-host'; done
+    run -0 --separate-stderr inside host 'cx-restore run --path /mnt/disk >&2; cat /mnt/disk/photo; rm /mnt/disk/photo
+        cx-backup create --service rest-of-host >&2; cx-restore run --path /mnt/disk >&2; ls /mnt/disk/photo || true'
+    assert_output old
 }

@@ -84,7 +84,7 @@ static void an_interim_backup_goes_after_its_day_if_a_later_one_lacks_nothing(vo
 
     (void)state;
     backups[1].is_interim = backups[2].is_interim = true;
-    backups[3].missing = 1;
+    backups[3].lack = 1;
     cx_retention_plan(backups, 4, &policy, day_ms, reasons);
     assert_int_equal(reasons[1], CX_RETENTION_YOUNG);
     cx_retention_plan(backups, 4, &policy, 2 * day_ms, reasons);
@@ -104,12 +104,12 @@ static void the_newest_data_and_the_last_that_lacks_nothing_stay_too(void **stat
          .created_ms = 15 * day_ms,
          .is_full = true,
          .is_good = true,
-         .missing = 1},
+         .lack = 1},
         {.arrived_ms = 22 * day_ms,
          .created_ms = 20 * day_ms,
          .is_full = true,
          .is_good = true,
-         .missing = 1},
+         .lack = 1},
     };
     cx_retention_reason reasons[4];
 
@@ -130,15 +130,15 @@ static void the_last_incremental_that_lacks_nothing_stays_while_later_ones_lack_
     cx_retention_reason reasons[4];
 
     (void)state;
-    backups[3].missing = 1;
+    backups[3].lack = 1;
     cx_retention_plan(backups, 4, &policy, 400 * day_ms, reasons);
     assert_int_equal(reasons[1], CX_RETENTION_OLD);
     assert_int_equal(reasons[2], CX_RETENTION_LAST_WHOLE);
     cx_retention_plan(backups, 3, &policy, 400 * day_ms, reasons);
     assert_int_equal(reasons[2], CX_RETENTION_OLD);
     /* One file is missing for a long time, and then a disk, too. */
-    backups[1].missing = backups[2].missing = 1;
-    backups[3].missing = 2;
+    backups[1].lack = backups[2].lack = 1;
+    backups[3].lack = 2;
     cx_retention_plan(backups, 4, &policy, 400 * day_ms, reasons);
     assert_int_equal(reasons[1], CX_RETENTION_OLD);
     assert_int_equal(reasons[2], CX_RETENTION_LAST_WHOLE);

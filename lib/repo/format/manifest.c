@@ -148,9 +148,9 @@ static json_t *missing_to_json(const cx_manifest_missing *missing)
 {
     if (missing->sealed == NULL)
         return NULL;
-    return json_pack("{s:s, s:s, s:o, s:I, s:I}", "sealed", missing->sealed, "mark", missing->mark,
-                     "since", cx_json_time(missing->since_ms), "count", (json_int_t)missing->count,
-                     "others", (json_int_t)missing->others);
+    return json_pack("{s:s, s:s, s:o, s:I}", "sealed", missing->sealed, "mark", missing->mark,
+                     "since", cx_json_time(missing->since_ms), "others",
+                     (json_int_t)missing->others);
 }
 
 json_t *cx_recipients_to_json(const cx_age_recipients *recipients)
@@ -451,7 +451,6 @@ static bool parse_missing(const json_t *json, cx_manifest_missing *missing, cx_e
     missing->sealed = cx_strdup(sealed);
     missing->mark = cx_strdup(mark);
     return cx_time_parse(since, &missing->since_ms, err) &&
-           cx_json_need_int(object, where, "count", 0, bytes_max, &missing->count, err) &&
            cx_json_need_int(object, where, "others", 0, bytes_max, &missing->others, err);
 }
 

@@ -43,7 +43,6 @@ typedef struct cx_manifest_missing {
     char *sealed;     /* the paths; NULL: they are not named, and nothing else is set */
     char *mark;       /* the same in backups that lack the same paths */
     int64_t since_ms; /* created_ms of the first backup in a row with this mark */
-    int64_t count;    /* of the paths */
     int64_t others;   /* how many of `missing` are no paths */
 } cx_manifest_missing;
 

@@ -77,9 +77,8 @@ bool cx_prune_count(struct prune *prune, const cx_stored_backup *stored, int ste
     if (!counted->is_trusted && !cx_repo_manifest(repo, stored->id, NULL, &manifest, NULL, err))
         return false;
     counted->created_ms = manifest->created_ms;
-    counted->missing = manifest->missing_paths.sealed != NULL
-                           ? manifest->missing_paths.count + manifest->missing_paths.others
-                           : manifest->missing;
+    counted->lack = manifest->missing_paths.sealed != NULL ? manifest->missing_paths.since_ms
+                                                           : manifest->missing;
     counted->is_interim = manifest->is_interim;
     counted->is_known = manifest->has_signer;
     if (!counted->is_known)
@@ -201,7 +200,7 @@ static bool judge_backup(struct prune *prune, cx_stored_backup *stored, cx_reten
         backup->created_ms = counted.created_ms;
     backup->is_good = counted.lost == 0;
     backup->is_damaged = counted.lost > 0;
-    backup->missing = counted.missing;
+    backup->lack = counted.lack;
     backup->is_interim = counted.is_interim;
     if (backup->is_good && !cx_list_has(&prune->good_names, stored->name ?: ""))
         cx_list_add(&prune->good_names, stored->name ?: "");

@@ -37,7 +37,7 @@ struct counted {
     bool is_known;   /* a signature covers the list of what it needs, and that list is whole */
     size_t lost;     /* pieces, or objects of format 1 */
     int64_t created_ms;
-    int64_t missing; /* as in cx_retention_backup, */
+    int64_t lack;    /* as in cx_retention_backup, */
     bool is_interim; /* and so is this */
 };
 

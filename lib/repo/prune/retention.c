@@ -5,7 +5,7 @@
 /* An arrival confirms a date if it is at most so much before or after it. */
 enum { EARLY_MS = 60 * 60 * 1000, LATE_MS = 24 * 60 * 60 * 1000 };
 
-enum { MORE_COMPLETE_MAX = 8 };
+enum { ROWS_MAX = 8 };
 
 enum trust { TRUST_NONE, TRUST_SIGNED, TRUST_GOOD, TRUST_CONFIRMED };
 
@@ -52,7 +52,7 @@ static int64_t creation_ms(const cx_retention_backup *backup)
 
 static int64_t creation_if_whole(const cx_retention_backup *backup)
 {
-    return backup->missing > 0 ? INT64_MIN : backup->created_ms;
+    return backup->lack != 0 ? INT64_MIN : backup->created_ms;
 }
 
 /* S3 and SFTP tell an arrival only to the second. */
@@ -142,7 +142,7 @@ static bool is_superseded(const cx_retention_backup *backup, int64_t newest_good
                           int64_t newest_whole_ms)
 {
     return backup->is_interim &&
-           backup->created_ms < (backup->missing > 0 ? newest_good_ms : newest_whole_ms);
+           backup->created_ms < (backup->lack != 0 ? newest_good_ms : newest_whole_ms);
 }
 
 /* Applies the rules as if there were only the backups with at least this trust. */
@@ -165,25 +165,22 @@ static void keep_numbers(const cx_retention_backup *backups, const bool *is_spar
     cx_free(&order);
 }
 
-/* Keeps the good backups that lack less than all later ones. The limit is for a number of missing files that keeps growing. */
-static void keep_more_complete(const cx_retention_backup *backups, size_t total,
-                               cx_retention_reason *reasons)
+/* Keeps the good backups that a restore needs for what the newest one lacks. The limit is for a lack that keeps changing. */
+static void keep_stand_ins(const cx_retention_backup *backups, size_t total,
+                           cx_retention_reason *reasons)
 {
     CX_AUTO(cx_free) struct place *order = cx_alloc(total + 1, sizeof *order);
-    size_t count = 0, steps = 0;
+    size_t count = 0, rows = 0;
 
     for (size_t i = 0; i < total; i++)
         if (backups[i].is_good)
             order[count++] = (struct place){backups[i].created_ms, i};
     qsort(order, count, sizeof *order, newest_first);
-    for (size_t i = 1, least = order[0].at; i < count; i++) {
+    for (size_t i = 1; i < count && backups[order[i - 1].at].lack != 0; i++) {
         const size_t at = order[i].at;
 
-        if (backups[at].missing >= backups[least].missing)
-            continue;
-        least = at;
-        if ((steps++ < MORE_COMPLETE_MAX || backups[at].missing == 0) &&
-            reasons[at] == CX_RETENTION_OLD)
+        if (backups[at].lack != backups[order[i - 1].at].lack &&
+            (rows++ < ROWS_MAX || backups[at].lack == 0) && reasons[at] == CX_RETENTION_OLD)
             reasons[at] = CX_RETENTION_LAST_WHOLE;
     }
 }
@@ -222,5 +219,5 @@ void cx_retention_plan(const cx_retention_backup *backups, size_t count,
     }
     for (enum trust least = TRUST_SIGNED; least <= TRUST_CONFIRMED; least++)
         keep_numbers(backups, is_spare, count, least, policy, reasons);
-    keep_more_complete(backups, count, reasons);
+    keep_stand_ins(backups, count, reasons);
 }

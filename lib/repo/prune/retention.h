@@ -6,8 +6,8 @@
  * A backup is old when both its signed time and its arrival are: neither the node's clock nor the storage's removes anything alone.
  * The last good full backup is kept however old it is. That can be up to three:
  * the one that arrived last, the one with the newest data (they differ where backups were copied), and
- * the newest one that lacks no file. So is any good one while all later backups lack more files than it does, since a
- * restore takes those files from it. Of such backups that lack files themselves, only the newest few are kept.
+ * the newest one that lacks no file. While later backups lack files, a restore takes those from earlier ones. So the
+ * last good one that lacks no file is kept, and after it the newest of each row that lacks the same files, for the last few rows.
  *
  * By number the newest ones are kept, and the newest of each of the last days, weeks, months and years, by when they were made.
  * A damaged backup takes no good one's place. Nor does one whose arrival contradicts its date: a stolen host can sign any date.
@@ -26,8 +26,9 @@ typedef struct cx_retention_backup {
     bool is_damaged; /* the same, but it lacks data */
     int64_t created_ms;
     int64_t day, month; /* of created_ms by the local calendar: counted from 1970 */
-    int64_t missing;    /* how many files could not be backed up */
-    bool is_interim;    /* a timer has made it between the full hours */
+    int64_t
+        lack; /* 0: it lacks no file; else the same in a row of backups that lack the same files */
+    bool is_interim; /* a timer has made it between the full hours */
 } cx_retention_backup;
 
 typedef struct cx_retention_policy {
@@ -41,7 +42,7 @@ typedef enum cx_retention_reason {
     CX_RETENTION_DOUBT,      /* kept: it is not known to be good */
     CX_RETENTION_YOUNG,      /* kept: its time is not over */
     CX_RETENTION_LAST_FULL,  /* kept: the last good full one */
-    CX_RETENTION_LAST_WHOLE, /* kept: all later ones lack more files */
+    CX_RETENTION_LAST_WHOLE, /* kept: later ones lack files that it may have */
     CX_RETENTION_FUTURE,     /* kept: it arrived later than now, so a clock was wrong */
     CX_RETENTION_LAST,       /* kept: one of so many, */
     CX_RETENTION_DAILY,      /* or the newest of its day, */

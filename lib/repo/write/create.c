@@ -226,6 +226,20 @@ static bool store_parts(struct create *create, cx_err *err)
     return true;
 }
 
+static void name_missing(const struct create *create, const struct part *part,
+                         const cx_target *target, cx_manifest *manifest)
+{
+    const cx_list *lost = part->component->lost_disks;
+    CX_AUTO(cx_list_free) cx_list unmounted = {0};
+
+    for (size_t i = 0; i < part->unmounted.count; i++)
+        cx_list_add(&unmounted, part->unmounted.items[i]);
+    for (size_t i = 0; lost != NULL && i < lost->count; i++)
+        cx_list_add_once(&unmounted, lost->items[i]);
+    cx_missing_paths_seal(&create->created->missing, &unmounted, &create->naming, target->previous,
+                          manifest);
+}
+
 /* Each destination gets its own manifest. */
 static cx_manifest *make_manifest(const struct create *create, const cx_target *target)
 {
@@ -260,8 +274,7 @@ static cx_manifest *make_manifest(const struct create *create, const cx_target *
         component->bytes = created->components[i].bytes;
         cx_buffer_add(&component->lists, create->parts[i].lists.data, create->parts[i].lists.size);
         if (strcmp(component->name, cx_manifest_files) == 0)
-            cx_missing_paths_seal(&created->missing, &create->parts[i].unmounted, &create->naming,
-                                  target->previous, manifest);
+            name_missing(create, &create->parts[i], target, manifest);
     }
     return manifest;
 }

@@ -45,6 +45,8 @@ typedef struct cx_create_component {
     bool is_foreign;
     /* What the caller knows to be missing; no emptied directories are looked for then. NULL: the caller does not know. */
     const cx_faults *lacks;
+    /* Directories whose disk the caller knows to be lost. They are no fault, but a restore takes them from an earlier backup. May be NULL. */
+    const cx_list *lost_disks;
     const cx_create_stream *streams; /* there is no backup when one of their commands fails */
     size_t stream_count;
 } cx_create_component;

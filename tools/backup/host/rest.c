@@ -11,6 +11,7 @@
 #include "base/proc.h"
 #include "config/recovery.h"
 #include "config/share.h"
+#include "lost_disks.h"
 #include "policy/policy.h"
 #include "repo/files/beneath.h"
 #include "repo/write/create.h"
@@ -359,6 +360,8 @@ static void compare_disks(const backup_rest_spec *spec, backup_rest *rest)
     for (at = json_array_size(mounts); at-- > 0;)
         if (is_unwanted(rest, cx_json_text_or_empty(json_array_get(mounts, at), "path")))
             json_array_remove(mounts, at);
+    if (!spec->forgets_disks)
+        backup_list_replaced_disks(json_object_get(earlier, "mounts"), mounts, &rest->lost_disks);
     json_array_foreach (json_object_get(earlier, "mounts"), at, mount) {
         const char *path = cx_json_text_or_empty(mount, "path");
 
@@ -448,6 +451,7 @@ void backup_rest_close(backup_rest *rest)
     cx_map_close(&rest->left_out);
     cx_packaged_free(&rest->packaged);
     cx_faults_free(&rest->lacks);
+    cx_list_free(&rest->lost_disks);
 }
 
 bool backup_rest_write_note(const cx_config *config, const backup_rest *rest, char **path,

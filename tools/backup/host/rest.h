@@ -15,6 +15,7 @@ typedef struct backup_rest {
     cx_map *left_out;     /* by path without its first slash: how much of it */
     cx_packaged packaged; /* what is marked is left out */
     cx_faults lacks;      /* disks that have gone, and images that can't be saved */
+    cx_list lost_disks;   /* see lost_disks.h */
     cx_walk_root root;    /* borrows from this struct */
 } backup_rest;
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "backup/findings/findings.h"
+#include "backup/host/lost_disks.h"
 #include "backup/host/rest_memo.h"
 #include "base/io.h"
 #include "command/kit_note.h"
@@ -134,7 +135,8 @@ static void lay_out(const cx_config *config, backup_layout *layout)
 }
 
 /* In the stream a path is the one on disk without its first slash, as in every tar file. */
-static void lay_out_files(const backup_content *content, backup_layout *layout)
+static void lay_out_files(const cx_config *config, const backup_content *content,
+                          backup_layout *layout)
 {
     if (content->stream_count > 0)
         layout->components[layout->count++] =
@@ -172,6 +174,10 @@ static void lay_out_files(const backup_content *content, backup_layout *layout)
     if (layout->rest.note != NULL) {
         layout->files[0] = layout->rest.root;
         layout->components[layout->count - 1].lacks = &layout->rest.lacks;
+        layout->components[layout->count - 1].lost_disks = &layout->rest.lost_disks;
+    } else if (content->service != NULL) {
+        backup_list_unmounted_parts(config, &layout->paths, &content->exclude, &layout->lost_disks);
+        layout->components[layout->count - 1].lost_disks = &layout->lost_disks;
     }
 }
 
@@ -295,7 +301,7 @@ static bool choose_content(const cx_config *config, const backup_repos *repos,
         return cx_hint(err, "this host has no node; --path DIR backs up a directory");
     }
     layout->kit_note = cx_note_read(config, "kit", ".json");
-    lay_out_files(job->content, layout);
+    lay_out_files(config, job->content, layout);
     if (job->content->service != NULL)
         add_description(config, job->content->service, layout);
     name = name_files(layout, &keys->names);
@@ -326,6 +332,7 @@ void backup_layout_free(backup_layout *layout)
         cx_free(&layout->ca_names[i]);
     }
     cx_list_free(&layout->paths);
+    cx_list_free(&layout->lost_disks);
     cx_free(&layout->files);
     backup_rest_close(&layout->rest);
     cx_named_files_free(&layout->named);

@@ -12,8 +12,9 @@ typedef struct backup_layout {
     size_t count;
     char *registry, *queues, *config_name, *needs;
     char *ca_paths[BACKUP_ROOTS_MAX - 1], *ca_names[BACKUP_ROOTS_MAX - 1];
-    bool lacks_ca; /* it is root's, and we are not */
-    cx_list paths; /* of what is not the node's, */
+    cx_list lost_disks; /* of a service: see host/lost_disks.h */
+    bool lacks_ca;      /* it is root's, and we are not */
+    cx_list paths;      /* of what is not the node's, */
     cx_walk_root *files;
     backup_rest rest; /* if the service is the rest of the host */
     json_t *kit_note;
