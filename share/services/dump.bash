@@ -47,3 +47,24 @@ take_dump() {
     [[ $(tail -c 200 | tr -d '\0' | grep -a '[^[:space:]]' | tail -n 1) == "$2"* ]] ||
         fail 65 "the dump is not complete: it does not end with \"$2\""
 }
+
+# load_with_path COMMAND…: runs the command, which gives a dump to load-postgresql.sh. Exit status 75 of that script says that the dump
+# needs a search_path, and that no database was replaced. A recovery after a break-in sets CX_DISTRUSTS_DUMPS.
+load_with_path() {
+    local status errexit=$-
+    set +e
+    (
+        set -e
+        CX_WITH_SEARCH_PATH="" "$@"
+    )
+    status=$?
+    [[ $errexit != *e* ]] || set -e
+    ((status == 75)) || return "$status"
+    if [[ -n ${CX_DISTRUSTS_DUMPS-} ]]; then
+        echo "The dump loads only with a search_path, by which an intruder's function would run as the superuser." \
+            "If you trust it, load it with: sudo caxton restore --service NAME" >&2
+        return 65
+    fi
+    echo "note: the dump is loaded with the search_path that it needs" >&2
+    CX_WITH_SEARCH_PATH=1 "$@"
+}

@@ -86,6 +86,14 @@ find_dependent() {
         AND (is_twin OR $(uses_known "$known"))" | mariadb_sql
 }
 
+# pack_matching PATTERN…: prints a tar archive of the files that match.
+pack_matching() {
+    # shellcheck disable=SC2048 # they are patterns
+    for file in $*; do
+        [ ! -f "$file" ] || printf '%s\n' "$file"
+    done | tar -c -f - -T -
+}
+
 # dump_readable FUNCTION DATABASE…: calls the function with options, `--` and the databases. What is left out is named on stderr, as
 # cx takes it from a stream. After a failure, such as a TRUNCATE during the dump, exit status 75 asks cx for a second try.
 dump_readable() {

@@ -72,6 +72,7 @@ log_in() {
 
 # run_client PROGRAM [OPTION…]
 run_client() {
+    if [[ -n ${CX_FENCE_PASSWORD-} ]]; then local -x MYSQL_PWD=$CX_FENCE_PASSWORD; fi # see mariadb-replace.bash
     "$1" "${connection[@]}" ${CX_MYSQL_USER:+"--user=$CX_MYSQL_USER"} "${@:2}"
 }
 
@@ -97,6 +98,11 @@ find_data_directory() {
     local directory
     directory=$(read_setting datadir)
     realpath -m -- "${directory:-/var/lib/mysql}"
+}
+
+# Prints the directory of the kept dumps, which is the data directory. MySQL may let only root in.
+find_kept_directory() {
+    if is_mysql && [[ -z ${MYSQL_UNIX_PORT-} ]]; then find_data_directory; else sql <<<"SELECT TRIM(TRAILING '/' FROM @@datadir)"; fi
 }
 
 # True if the settings name a time zone of the server's tables. The server does not start while those are empty.

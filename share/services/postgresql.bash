@@ -63,6 +63,7 @@ choose_version() {
 # open_dump DIRECTORY: sets header and saved, the names of its servers. For a dump of PostgreSQL's own programs both are empty.
 open_dump() {
     header="" saved=() magic=$1/magic
+    make_dump_a_file "$1"
     dd bs=1 count=6 of="$magic" status=none
     cmp -s "$magic" <(printf -- '-- cx ') || return 0
     IFS= read -r header || true
@@ -79,12 +80,13 @@ saved_value() {
 
 # print_part SERVER
 print_part() {
-    if [[ -z $header ]]; then
-        cat "$magic" -
-    else
-        rewind_dump
-        LC_ALL=C sed -n "\\,^-- $mark $1\$,,\${/^-- $mark\$/q; p}"
-    fi
+    rewind_dump
+    if [[ -z $header ]]; then cat; else LC_ALL=C sed -n "\\,^-- $mark $1\$,,\${/^-- $mark\$/q; p}"; fi
+}
+
+# load_part SERVER [scratch]: into the server that the variables of libpq choose.
+load_part() {
+    print_part "$1" | "${BASH_SOURCE[0]%/*}/load-postgresql.sh" "${@:2}"
 }
 
 # make_data_directory SERVER VERSION DIRECTORY [OPTION…]: with the defaults for new databases that the dump's SERVER had.

@@ -1,10 +1,10 @@
 # search-path.sh: for a dump of PostgreSQL whose functions name things without their schema. pg_dump loads with an empty
-# search_path, so that the superuser runs nothing that another role has put in its way. CX_WITH_SEARCH_PATH=1 gives that up.
-# Whoever sources this has `here`, the directory of this file, and `sql DATABASE [OPTION…]`, which runs stdin.
+# search_path, so that the superuser runs nothing that another role has put in its way. The second try of a load gives that up:
+# see load_with_path of dump.bash. Whoever sources this has `here`, the directory of this file, and `sql DATABASE [OPTION…]`, which runs stdin.
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # here
 
-# Passes the dump on stdin on, with the path that the user has chosen.
+# Passes the dump on stdin on, in the second try with a path.
 choose_search_path() {
     if [ -n "${CX_WITH_SEARCH_PATH-}" ]; then
         LC_ALL=C awk -f "$here/postgresql-dump.awk" -f "$here/search-path.awk"
@@ -13,8 +13,8 @@ choose_search_path() {
     fi
 }
 
-# explain_search_path ERRORS DATABASE NAME: if a function has failed to find something, prints the line by which cx-restore knows
-# that. ERRORS is what the client has said with VERBOSITY=verbose, in any language. DATABASE is the half-loaded one, and NAME is
+# explain_search_path ERRORS DATABASE NAME: if a function has failed to find something, prints a line that says
+# so. ERRORS is what the client has said with VERBOSITY=verbose, in any language. DATABASE is the half-loaded one, and NAME is
 # what people call it, or empty for a copy.
 explain_search_path() {
     [ -z "${CX_WITH_SEARCH_PATH-}" ] || return 0
@@ -38,7 +38,7 @@ WITH failed AS (
         nspname <> 'public', nspname) AS path
     FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
 )
-SELECT 'search_path: ' || regexp_replace(format('the function %s in %s needs a search_path (%s). %s',
+SELECT 'note: ' || regexp_replace(format('the function %s in %s needs a search_path (%s). %s',
     oid::regprocedure, coalesce('the database ' || quote_ident(nullif(:'name', '')), 'the original database'), left(:'lack', 70),
     coalesce(
         (SELECT format('It is part of the extension %I, so only a newer version of that can fix later backups.', extname)

@@ -137,21 +137,16 @@ list_unlisted_names() {
     assert_equal "$(list_unlisted_names)" awaits-disc
 }
 
-@test "search_path: a recovery and a move offer their own command with the option, pass it on, and a move remembers it" {
-    local stand_ins='
+@test "search_path: only a recovery of the data alone refuses it to a dump" {
+    local steps='
         release_service() { :; }
-        cx-restore() {
-            [[ $* != *--with-search-path* ]] || return 0
-            echo "{\"error\": {\"message\": \"f needs it\", \"hint\": \"load it anyway: sudo caxton restore\"}}" >&2
-            return 69
-        }
-        recover_line="sudo caxton again" CX_CONFIG=none preparation=preparation'
-    run -0 inside recover <<<"$stand_ins"'
-        restore_service_streams db || lack_service db
-        cat "$scratch/missing"'
-    assert_json '[.reason, .command]' '["f needs it","sudo caxton again --with-search-path"]'
-    inside move <<<"$stand_ins"'; parse_options --with-search-path; recall_options; echo "$keys_of_move" >preparation'
-    inside move <<<"$stand_ins"'; recall_options; restore_service_streams db'
+        cx-restore() { printenv CX_DISTRUSTS_DUMPS; }
+        restore_service_streams db
+        cat "$scratch/restore.json"'
+    run -0 inside recover <<<"$steps"
+    assert_output ""
+    run -0 inside recover <<<"parse_options --data-only; $steps"
+    assert_output 1
 }
 
 @test "steps: a dry run plans to fetch images only if the lost host had some" {

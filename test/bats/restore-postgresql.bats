@@ -74,6 +74,14 @@ server_state() {
     sql postgres -c 'SELECT datname, datallowconn FROM pg_database ORDER BY 1'
 }
 
+list_copies() {
+    sql postgres -c "SELECT datname FROM pg_database WHERE datname ~ '[.]old-' ORDER BY oid"
+}
+
+discard_copies() {
+    "$CX_ROOT/share/services/old-postgresql" discard
+}
+
 @test "load-postgresql: databases and roles come back unedited; newer ones stay, and the replaced database is kept" {
     sql postgres -c 'CREATE DATABASE staging OWNER app' -c "ALTER ROLE app NOLOGIN PASSWORD 'second'" -c 'DROP TABLE in_postgres'
     sql shop -c "INSERT INTO notes VALUES ('since the backup')"
@@ -102,16 +110,19 @@ server_state() {
     assert_equal "$(server_state)" "$before"
 }
 
-@test "load-postgresql: the dump of one database replaces only that; CX_DISCARD_OLD drops what was replaced" {
+@test "load-postgresql: the dump of one database replaces only that; CX_DISCARD_OLD drops only what it has replaced" {
     pg_dump -Fc shop >"$BATS_TEST_TMPDIR/shop.dump"
     sql shop -c 'DELETE FROM notes'
     run ! load_dump < <(head -c "$(($(stat -c %s "$BATS_TEST_TMPDIR/shop.dump") / 2))" "$BATS_TEST_TMPDIR/shop.dump")
     assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 0
 
+    local before
+    before=$(list_copies)
     CX_DISCARD_OLD=1 load_dump <"$BATS_TEST_TMPDIR/shop.dump"
 
     assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 8
-    assert_equal "$(sql postgres -c 'SELECT count(*) FROM pg_database')" 5
+    assert_equal "$(list_copies)" "$before"
+    discard_copies
 }
 
 @test "cx-restore --database: one database comes back alone, or under another name; rows, roles and all others stay" {
@@ -171,6 +182,41 @@ server_state() {
     sql postgres <<<"SELECT format('DROP DATABASE %I', datname) FROM pg_database WHERE datname ~ '^(first|it.s second)' \\gexec"
 }
 
+@test "cx-restore --service: a whole load is taken back with its passwords, and no confirmed write is lost" {
+    local long=a_name_that_is_too_long_for_the_name_of_a_copy before name command first
+    make_host
+    createdb "${long}_1" && createdb "${long}_2" && createdb books
+    sql books -c 'CREATE TABLE ledger (n int PRIMARY KEY)'
+    pg_dumpall --clean --if-exists >all.sql
+    describe_dump "$PWD/all.sql"
+    sql "${long}_2" -c 'CREATE TABLE newer ()' -c "ALTER ROLE app NOLOGIN PASSWORD 'newer'"
+    state() { sql "${long}_2" -c 'TABLE newer' -c "SELECT rolcanlogin, rolpassword FROM pg_authid WHERE rolname = 'app'"; }
+    before=$(state)
+    # shellcheck disable=SC2016 # expanded there
+    start_daemon writer bash -c 'n=0; until [[ -e stop ]]; do psql -Xq books -c "INSERT INTO ledger VALUES ($((++n)))" && echo $n >>confirmed; sleep 0.02; done; touch stopped'
+    wait_until 20 test -s confirmed
+
+    run -0 --separate-stderr cx-restore run --repo "$repo" --service store
+    first=$(jq -r '.take_back | split(" ")[-1]' <<<"$output")
+    run ! state
+    read -ra command < <(cx-restore run --repo "$repo" --database books | jq -r .take_back)
+    cx-restore run "${command[@]:3}"
+    cx-restore run --take-back "$first"
+
+    assert_equal "$(state)" "$before"
+    touch stop
+    wait_until 20 test -e stopped
+    for name in books $(list_copies | grep ^books); do
+        sql postgres -c "ALTER DATABASE \"$name\" ALLOW_CONNECTIONS true"
+        sql "$name" -c 'TABLE ledger'
+    done >found
+    assert_equal "$(grep -vxFf found confirmed)" ""
+    discard_copies
+    cx-restore run --repo "$repo" --service store --discard-old
+    assert_equal "$(list_copies)" ""
+    dropdb "${long}_1" && dropdb "${long}_2" && dropdb books
+}
+
 @test "cx-restore --database --as: the copy has no subscription and no user mapping, and the restore names them" {
     make_host
     sql postgres -c 'CREATE DATABASE linked'
@@ -219,27 +265,26 @@ INSERT INTO products VALUES ('Café');
 SQL
 }
 
-@test "search_path: a dump that needs it fails with the function, a fix that works, and a command that loads it" {
-    local name="it's \$(mine)" command fix
+@test "search_path: a dump that needs it loads and says so, with a fix that works; a distrusted one does not" {
+    local name="it's \$(mine)" fix
     make_host
     make_database_with_path "$name"
     "$CX_ROOT/share/services/save-postgresql" "$name" >all.sql
     describe_dump "$PWD/all.sql"
     sql "$name" -c 'DELETE FROM products'
 
-    CX_WITH_SEARCH_PATH=1 run -69 --separate-stderr cx-restore run --repo "$repo" --database "$name" --discard-old --json
-    command=$(tail -n 1 <<<"$stderr" | jq -r '.error.hint | ltrimstr("load it anyway: sudo caxton restore")')
-    fix=$(tail -n 1 <<<"$stderr" | jq -r '.error.message | select(contains("superuser")) | match("ALTER FUNCTION .*;").string')
-    bash -c "cx-restore run $command"
+    CX_DISTRUSTS_DUMPS=1 CX_WITH_SEARCH_PATH=1 run -69 cx-restore run --repo "$repo" --service store
+    assert_output --partial superuser
+    assert_equal "$(sql "$name" -c 'TABLE products')" ""
+    run -0 --separate-stderr cx-restore run --repo "$repo" --database "$name" --discard-old --json
+    fix=$(jq -r '.remark | strings | match("ALTER FUNCTION .*;").string' <<<"$stderr")
     assert_equal "$(sql "$name" -c 'SELECT slug FROM products')" cafe
 
-    run -1 --separate-stderr cx-restore drill --repo "$repo" --name store --no-start --json
-    output=$(jq -r '.steps[-1].detail' <<<"$output")
-    assert_output --partial "$fix"
-    assert_output --partial 'sudo caxton restore --with-search-path --service store'
-    cx-restore drill --repo "$repo" --name store --no-start --with-search-path
+    run -0 cx-restore drill --repo "$repo" --name store --no-start
+    assert_output --partial 'ALTER FUNCTION'
     sql "$name" -c "$fix"
-    pg_dump -Fc "$name" | drill_dump
+    run -0 drill_dump < <(pg_dump -Fc "$name")
+    refute_output --partial search_path
     assert_equal "$(sql "$name" -c "INSERT INTO products VALUES ('Été') RETURNING slug")" ete
     dropdb "$name"
 }
@@ -253,26 +298,22 @@ SQL
             CREATE FUNCTION is_known(text) RETURNS boolean LANGUAGE sql IMMUTABLE AS 'SELECT \$1 IN (TABLE list)'; $use"
         pg_dump -Fc uses >"$BATS_TEST_TMPDIR/uses.dump"
         dropdb uses
-        run ! load_dump <"$BATS_TEST_TMPDIR/uses.dump"
+        run -0 load_dump <"$BATS_TEST_TMPDIR/uses.dump"
         assert_output --partial 'ALTER FUNCTION public.is_known(text) SET search_path = public, lib;'
-        CX_WITH_SEARCH_PATH=1 load_dump <"$BATS_TEST_TMPDIR/uses.dump"
         dropdb uses
     done
 }
 
-@test "search_path: the load in a container names the function, and takes the choice" {
+@test "search_path: the load in a container gets it, too" {
     local name="it's"
     make_database_with_path "$name"
-    pg_dump --create --clean --if-exists "$name" >"$BATS_TEST_TMPDIR/all.sql"
+    "$CX_ROOT/share/services/save-postgresql" "$name" >"$BATS_TEST_TMPDIR/all.sql"
+    dropdb "$name"
     # shellcheck disable=SC2016 # expanded there
-    run_in_container() {
-        bash -c 'set -euo pipefail; self=$CX_ROOT/share/services/compose; source "$self.d/database.bash"; kind=postgresql
-            inside() { PGOPTIONS="-c search_path=pg_catalog" psql -XqtA --set ON_ERROR_STOP=1 --dbname postgres "${@:2}"; }
-            run_dump' <"$BATS_TEST_TMPDIR/all.sql"
-    }
-    run -1 run_in_container
-    assert_line --regexp "^search_path: .* in the database \"it's\" .*ALTER FUNCTION"
-    CX_WITH_SEARCH_PATH=1 run_in_container
+    run -0 bash -c 'set -euo pipefail; self=$0; source "$self.d/database.bash"
+        inside() { PGOPTIONS="-c search_path=pg_catalog" command psql -XqtA --set ON_ERROR_STOP=1 --dbname postgres "${@:2}"; }
+        load_with_path run_postgresql_loader fresh' "$CX_ROOT/share/services/compose" <"$BATS_TEST_TMPDIR/all.sql"
+    assert_line --regexp "^note: .* in the database \"it's\" .*ALTER FUNCTION"
     assert_equal "$(sql "$name" -c 'SELECT slug FROM products')" cafe
     dropdb "$name"
 }
@@ -312,7 +353,8 @@ SQL
 #!/bin/bash
 [[ \$1 == exec ]] || exec echo '[{"Mounts": [{"Type": "bind", "Name": "", "Source": "$PWD/data", "Destination": "/data"}]}]'
 echo
-if [[ \${*: -1} == sql ]]; then psql -XqtA --set ON_ERROR_STOP=1 postgres; else echo 1; fi
+while ((\$#)) && [[ \$1 != sql ]]; do shift; done
+if ((\$#)); then psql -XqtA --set ON_ERROR_STOP=1 "\${@:2}" postgres; else echo 1; fi
 END
     pg_dump -Fc shop | load_dump
     cp -R "$CX_ROOT/share/services" .
@@ -321,6 +363,8 @@ END
 
     run -0 --separate-stderr compose list-old
     assert_equal "$(jq -r '.name[:9]' <<<"$output" | xargs)" 'data.old- shop.old-'
+    CX_ONLY=data.old-20270101T000000Z compose discard-old
+    assert_regex "$(list_copies)" '^shop.old-'
     compose discard-old
     assert_equal "$(echo data*)" 'data data.old-20270102T030405Z data.old-mine'
     assert_equal "$(sql postgres -c "SELECT datname FROM pg_database WHERE datname ~ 'old-'")" ""

@@ -75,16 +75,31 @@ END
     sql node-1 5432 shop 'DROP TABLE orders'
     on node-1 mariadb -e 'DROP TABLE blog.posts; CREATE DATABASE forum'
 
-    run -64 as_user node-1 'sudo caxton restore --database shop'
-    assert_output --regexp 'mariadb, postgresql'
-    as_user node-1 'sudo caxton restore --service postgresql --database library --as library_then'
-    as_user node-1 'sudo caxton restore --service postgresql --database shop --discard-old && sudo caxton restore --service mariadb --database blog'
+    as_user node-1 'sudo caxton restore --database library --as library_then'
+    as_user node-1 'sudo caxton restore --database shop --discard-old && sudo caxton restore --database blog'
 
     assert_equal "$(sql node-1 5432 shop 'SELECT count(*) FROM orders') $(sql node-1 5433 library_then 'SELECT count(*) FROM books')" '1000 500'
     assert_equal "$(on node-1 mariadb -N -u blog -psecret blog -e 'SELECT count_posts()')" 300
     sql node-1 5432 postgres 'DROP DATABASE wiki'
     sql node-1 5433 postgres 'DROP DATABASE library_then'
     on node-1 mariadb -e 'DROP DATABASE forum'
+}
+
+@test "databases: the restore of all servers is taken back, with passwords and settings" {
+    local name
+    sql node-1 5433 library 'INSERT INTO books VALUES (0)'
+    sql node-1 5432 postgres "ALTER ROLE app PASSWORD 'newer'" "ALTER SYSTEM SET lock_timeout = '7min'"
+    on node-1 mariadb blog -e "INSERT INTO posts VALUES (0); ALTER USER blog@localhost IDENTIFIED BY 'newer'"
+    for name in postgresql mariadb; do
+        run -0 --separate-stderr as_user node-1 "sudo caxton restore --service $name"
+        as_user node-1 "$(jq -r .take_back <<<"$output")"
+    done
+
+    assert_equal "$(sql node-1 5433 library 'SELECT count(*) FROM books')" 501
+    assert_equal "$(on node-1 psql -XAt 'host=10.0.0.1 user=app password=newer dbname=shop' -c 'SHOW lock_timeout')" 7min
+    assert_equal "$(on node-1 mariadb -N -u blog -pnewer blog -e 'SELECT count_posts()')" 301
+    run -0 --separate-stderr as_user node-1 'sudo caxton restore old --discard-databases >&2 && sudo caxton restore old --json'
+    assert_json .databases '[]'
 }
 
 @test "databases: a host of Debian 12 comes back on Debian 13, with every server and its settings" {

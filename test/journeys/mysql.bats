@@ -78,7 +78,7 @@ END
     on node-1 sh -c 'echo new >/srv/shop/code'
     ask node-1 app secret 'CREATE TABLE deployed (id int)'
 
-    run -0 --separate-stderr as_user node-1 'sudo caxton restore --path /srv/shop --database shop --stop-users'
+    run -0 --separate-stderr as_user node-1 'sudo caxton restore --path /srv/shop --database shop'
     assert_json .stopped '["the unit till.service"]'
     assert_equal "$(ask node-1 app secret 'SHOW TABLES' | xargs) $(on node-1 cat /srv/shop/code)" 'orders stock old'
 

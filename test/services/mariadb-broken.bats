@@ -93,6 +93,23 @@ assert_views_left_out() {
     assert_equal "$(sql blog -e 'SHOW TABLES; SELECT id FROM posts' | xargs)" 'posts 7'
 }
 
+@test "mariadb: a load keeps the healthy rows beside damaged tables, and the files of those" {
+    save-mariadb blog | pick-database blog >blog.sql
+    sql blog -e "INSERT INTO posts VALUES (4711, 0); CREATE TABLE \`lö g\` ENGINE MyISAM SELECT 1 AS id;
+        CREATE TABLE halfway ENGINE MyISAM SELECT seq, repeat('x', seq % 200) FROM seq_1_to_2000; FLUSH TABLES"
+    truncate -s 10 "$DATA"/blog/l*g.MYI
+    truncate -s 100000 "$DATA/blog/halfway.MYD"
+
+    run -0 load-mariadb <blog.sql
+
+    assert_output --regexp 'lacks.*(lö g.*halfway|halfway.*lö g)'
+    assert_equal "$(sql blog -e 'SHOW TABLES; SELECT id FROM posts' | xargs)" 'posts 7'
+    grep -q 4711 "$DATA"/replaced.old-*.sql
+    assert_equal "$(tar -tf "$DATA"/replaced.old-*.sql.tar | grep -c 'MYD$')" 2
+    old-mariadb discard
+    run ! compgen -G "$DATA/replaced.*"
+}
+
 @test "mariadb: a dump that a TRUNCATE has ended is tried again" {
     sql blog -e "CREATE TABLE big SELECT repeat('x', 1000) FROM seq_1_to_5000; CREATE TABLE cache SELECT 1 AS id"
     # The dump waits for its reader, who truncates a later table meanwhile.

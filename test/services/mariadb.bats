@@ -107,6 +107,8 @@ shop_state() {
     echo 'SELECT 1;' >"$namesake"
     run -0 "old-$ENGINE" list
     assert_equal "$(jq -r 'select(.bytes > 0) | "\(.where)/\(.name)"' <<<"$output")" "$(printf '%s\n' "${kept[@]}")"
+    CX_ONLY=${kept[0]##*/} "old-$ENGINE" discard
+    [[ ! -e ${kept[0]} && -e ${kept[1]} ]]
     "old-$ENGINE" discard
     assert_equal "$(echo "$BATS_FILE_TMPDIR"/data/*.sql)" "$namesake"
     rm "$namesake"
@@ -167,13 +169,102 @@ SQL
 }
 
 # bats test_tags=long
-@test "mariadb: a load that fails only on the real server is undone; CX_DISCARD_OLD removes what was kept" {
+@test "mariadb: a load that fails only on the real server is undone; CX_DISCARD_OLD removes only its own copy" {
     local before
     sql my_shop -e 'DELETE FROM notes; CREATE DATABASE IF NOT EXISTS staging; CREATE TABLE staging.taken (id int)'
     before=$(shop_state)
     run -65 "load-$ENGINE" < <(sed '$i CREATE SCHEMA IF NOT EXISTS staging; CREATE TABLE staging.taken (id int);' "$DUMP")
     assert_equal "$(shop_state)" "$before"
 
+    before=$("old-$ENGINE" list)
     CX_DISCARD_OLD=1 "load-$ENGINE" <"$DUMP"
-    run ! compgen -G "$BATS_FILE_TMPDIR/data/*.sql"
+    assert_equal "$("old-$ENGINE" list)" "$before"
+}
+
+# take_step STEP DATABASE: of the restore with a fixed suffix.
+take_step() {
+    CX_STEP=$1 CX_DATABASE=$2 CX_KEPT=20270101T000000Z "load-$ENGINE"
+}
+
+@test "mariadb: no confirmed write is lost in a switch, a whole load or their take-back, and another database is in use meanwhile" {
+    cd "$BATS_TEST_TMPDIR"
+    sql -e "CREATE DATABASE books; USE books; CREATE TABLE ledger (n int PRIMARY KEY); CREATE TABLE more (n int);
+        CREATE USER writer@localhost IDENTIFIED BY 'first'; CREATE ROLE writes; GRANT ALL ON books.* TO writes; GRANT writes TO writer@localhost;
+        SET DEFAULT ROLE writes $([[ $ENGINE == mysql ]] && echo TO || echo FOR) writer@localhost"
+    "save-$ENGINE" books >books.sql
+    sql -e "CREATE DATABASE apart; CREATE USER neighbour@localhost; GRANT ALL ON apart.* TO neighbour@localhost"
+    # Root has short connections, and the account has a lasting one. Neither may meet a missing table.
+    install /dev/stdin write <<'END'
+#!/bin/bash
+sql() { "$0" --no-defaults --batch --skip-column-names --unbuffered --skip-reconnect "$@"; }
+BASH_ARGV0=$1 n=0
+echo 'SELECT SLEEP(0.1);' | while read -r line; do until [[ -e stop ]]; do echo "$line"; sleep 0.1; done; done | sql -u neighbour apart >/dev/null 2>disturbed &
+for ((round = 1; ; round++)); do
+    [[ ! -e stop ]] || break
+    for ((m = round * 100000; ; m++)); do echo "INSERT INTO ledger VALUES ($m); SELECT $m; DO SLEEP(0.02);" && [[ ! -e stop ]] && sleep 0.02 || break; done |
+        sql -u writer -pfirst books >>confirmed 2>>errors
+done &
+until [[ -e stop ]]; do
+    sql books -e "INSERT INTO ledger VALUES ($((++n)))" 2>>errors && echo $n >>confirmed
+    sleep 0.02
+done
+wait
+touch stopped
+END
+    start_daemon writers ./write "$ENGINE"
+    writes_again() { : >>confirmed && cat confirmed >before && wait_until 30 eval '(($(grep -vxFf before confirmed | wc -l) > 5))'; }
+    "old-$ENGINE" discard
+    writes_again
+
+    pick-database books <books.sql | CX_SUFFIX=20270101T000000Z take_step switch books
+    writes_again
+    take_step back books
+    writes_again
+    CX_SUFFIX=20270101T000000Z "load-$ENGINE" <books.sql
+    writes_again
+    assert_equal "$(take_step look "")" kept
+    take_step back ""
+    writes_again
+
+    touch stop
+    wait_until 30 test -e stopped
+    {
+        sql books -e 'SELECT n FROM ledger'
+        sed -n '/^INSERT INTO `ledger`/,/;$/p' "$DATA"/replaced.old-*.sql | grep -oE '[0-9]+'
+    } >found
+    assert_equal "$(grep -vxFf found confirmed)" ""
+    run ! grep -E '^ERROR (1146|1049)' errors
+    assert_equal "$(<disturbed)" ""
+}
+
+@test "mariadb: the take-back of a whole load brings the passwords back, and discard removes only its copy" {
+    sql -e "ALTER USER other@localhost IDENTIFIED BY 'newer'"
+    CX_SUFFIX=20270101T000000Z CX_DISCARD_OLD=1 "load-$ENGINE" <"$DUMP"
+    sql -u other -e 'DO 1'
+    take_step back ""
+    sql -u other -pnewer -e 'DO 1'
+
+    local before
+    before=$("old-$ENGINE" list)
+    pick-database my_shop <"$DUMP" | CX_SUFFIX=20270101T000000Z take_step switch my_shop
+    take_step discard my_shop
+    assert_equal "$(take_step look my_shop)$("old-$ENGINE" list)" "$before"
+}
+
+@test "mariadb: the fence is in no table, and ends when all processes of the load are killed" {
+    local accounts='SELECT * FROM mysql.user ORDER BY 1, 2' before
+    cd "$BATS_TEST_TMPDIR"
+    before=$(sql -e "$accounts")
+    { printf '%s\n' '-- One database: books' 'CREATE DATABASE IF NOT EXISTS `books`;' 'DO SLEEP(600);' '-- Dump completed'; } >slow.sql
+    # shellcheck disable=SC2016 # expanded there
+    setsid bash -c 'echo $$ >pid; exec "$0"' "load-$ENGINE" <slow.sql 3>&- 4>&- &
+    is_shut() { ! sql -u writer -pfirst -e 'DO 1' && ! sql -e 'DO 1'; }
+    wait_until 60 is_shut
+    sql -u neighbour apart -e 'CREATE TABLE meanwhile (n int)'
+
+    kill -KILL -- "-$(<pid)"
+
+    wait_until 30 sql -e 'DO 1'
+    sql -u writer -pfirst books -e 'INSERT INTO more VALUES (1)'
+    assert_equal "$(sql -e "$accounts")" "$before"
 }

@@ -154,8 +154,7 @@ fetch_service_files() {
 
 # try_dump NAME
 try_dump() {
-    local reason why path=()
-    if ${option[with_search_path]}; then path=(--with-search-path); fi
+    local reason why
     if [[ $(described "$1" 'any(.backup.streams[]; .load[2] == "--podman")') == true ]]; then
         add_note "The dump of $1 was not tried. It will be loaded by the same container that has made it."
         return
@@ -163,7 +162,7 @@ try_dump() {
     choose_backup "$1"
     say "trying the dump of $1"
     if ! CX_CONFIG=$scratch/planned/config.yaml answer cx-restore drill "${backup_options[@]}" --max-files 1 --no-start --no-named-files --quiet \
-        "${path[@]}" >"$scratch/drill.json" 2>/dev/null; then
+        >"$scratch/drill.json" 2>/dev/null; then
         reason=$(<"$scratch/reason")
     else
         reason=$(jq -r 'first(.steps[] | select(.ok | not)) | .detail // .name' "$scratch/drill.json")

@@ -116,8 +116,8 @@ run_trial() {
 # take_judgement: what this host has found already stays as it is.
 take_judgement() {
     local advice="fix it on this server; the trial's log is $kept/trial.log"
-    jq -c --slurpfile known "$scratch/missing" --arg advice "$advice" --arg line "$recover_line" '.missing[] | select(IN(.what, .alias; $known[].what) | not)
-        | {what, reason, command: (if .reason | contains("--with-search-path") then "\($line) --with-search-path" else $advice end)}' <<<"$1" >"$scratch/failures"
+    jq -c --slurpfile known "$scratch/missing" --arg advice "$advice" '.missing[] | select(IN(.what, .alias; $known[].what) | not)
+        | {what, reason, command: $advice}' <<<"$1" >"$scratch/failures"
     cat "$scratch/failures" >>"$scratch/missing"
     jq -c '{status: (if .missing == [] then "passed" else "failed" end), not_tried, notes}' <<<"$1" >"$scratch/trial.json"
 }

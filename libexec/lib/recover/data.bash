@@ -37,9 +37,8 @@ add_restored() {
     jq -nc --arg what "$1" --arg id "$backup_id" --arg from "${backup_repo%%\?*}" '{what: $what, id: $id, from: $from}' >>"$scratch/restored"
 }
 
-# add_missing WHAT REASON COMMAND: where cx-restore offers --with-search-path, this command takes the place of its own.
+# add_missing WHAT REASON COMMAND
 add_missing() {
-    if [[ $2 == *" (load it anyway: "* ]]; then set -- "$1" "${2% (load it anyway: *}" "$recover_line --with-search-path"; fi
     jq -nc --arg what "$1" --arg reason "$2" --arg command "$3" '{what: $what, reason: $reason, command: $command}' >>"$scratch/missing"
 }
 

@@ -148,10 +148,11 @@ has_component() {
     jq -e --arg part "$2" 'any(.components[]; .name == $part)' "$scratch/plan-$1" >/dev/null
 }
 
+# After a break-in, a dump gets no search_path: see load_with_path of share/services/dump.bash.
 restore_service_streams() {
-    local path=()
-    if ${option[with_search_path]}; then path=(--with-search-path); fi
-    release_service "$1" && restore_chosen --in-recovery --service "$1" --component streams "${path[@]}"
+    local -x CX_DISTRUSTS_DUMPS=""
+    if ${option[data_only]}; then CX_DISTRUSTS_DUMPS=1; fi
+    release_service "$1" && restore_chosen --in-recovery --service "$1" --component streams
 }
 
 # restore_part NAME files|streams: restores one component, if the backup has it. Sets is_failed. With the streams

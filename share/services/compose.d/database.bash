@@ -3,9 +3,15 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2034,SC2016 # compose shares the variables; query takes jq
 
+# shellcheck source=share/services/mariadb-replace.bash
+source "${BASH_SOURCE[0]%/*}/../mariadb-replace.bash"
+# shellcheck source=share/services/dump.bash
+source "${BASH_SOURCE[0]%/*}/../dump.bash" # compose has its own `fail`
+
 service="" kind="" container=""
 data=""   # the data directory, as the container sees it
 owner=""  # who runs the clients; empty for the container's user
+place=""  # how the names of its copies begin, if they can't lie beside the data
 limit=60s # for a command in the container
 
 declare -A saved_lines=() # of each file of settings that a dump of PostgreSQL has
@@ -14,7 +20,7 @@ parse_database() {
     service=${1-} kind=${2-} data=${3-}
     [[ $kind == @(postgresql|mariadb) ]] || fail "compose $command $project $service: the kind must be postgresql or mariadb, not '$kind'" 64
     [[ $command == save || $data == --data=/?* ]] || fail "compose $command $project $service: --data=DIR is missing" 64
-    data=${data#--data=} data=${data%/}
+    data=${data#--data=} data=${data%/} place=/var/backups/${project:-$engine}-$service
     if [[ -z $project ]]; then
         [[ $service =~ ^[A-Za-z0-9][A-Za-z0-9_.-]*$ ]] || fail "compose $command: '$service' is not the name of a container" 64
         if [[ ${4-} == --unit=?* ]]; then unit=${4#*=}; fi
@@ -61,7 +67,7 @@ inside() (
     {
         cat || true # the status of the command counts
         read -ru "$gate"
-    } | timeout --foreground "$limit" "$engine" exec --interactive ${owner:+"--user=$owner"} "$container" \
+    } | timeout --foreground "$limit" "$engine" exec --interactive ${owner:+"--user=$owner"} ${CX_FENCE_PASSWORD:+--env=CX_FENCE_PASSWORD} "$container" \
         sh -c "echo; CX_SECOND_TRY=${CX_SECOND_TRY:+1}; $(cat "$parts/../mariadb-readable.sh" "$parts/in-container.sh")" sh "$kind" "$@" | {
         IFS= read -r first || true
         echo >&"$gate"
@@ -113,14 +119,29 @@ do_save() {
 
 # ---- loading
 
-# Sets header to the dump's lines before its first database. The roles that the image has made can't be dropped or made again.
+run_sql() { limit=24h inside sql "$@"; }
+save_replaced() { limit=24h inside save "$@"; }
+pack_files() { limit=24h inside pack "$@"; }
+
+# Makes stdin a file, since a load may read it twice. The file has no name, so nothing is left of it.
+spool_dump() {
+    local file
+    [[ ! -f /dev/stdin ]] || return 0
+    file=$(mktemp -p "${TMPDIR:-/var/tmp}")
+    exec 3>"$file"
+    exec 4<"$file"
+    rm "$file"
+    cat >&3
+    exec <&4 3>&- 4<&-
+}
+
+# Puts the settings from the top of the dump in force, and notes its saved files.
 read_postgresql_header() {
-    local line settings="" existing
-    existing=$(inside sql <<<"SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles")
+    local line settings=""
+    rewind_dump
     while IFS= read -r line; do
         [[ $line != "-- setting: "* ]] || settings+=${line#*: }$'\n'
         if [[ $line =~ ^--\ file\ ((postgresql|pg_ident|pg_hba)\.conf): ]]; then saved_lines[${BASH_REMATCH[1]}]+=${line#*: }$'\n'; fi
-        [[ $line == "DROP ROLE "* || $'\n'$existing$'\n' == *$'\n'"$line"$'\n'* ]] || header+=$line$'\n'
         [[ $line != '\connect '* ]] || break
     done
     [[ -n $settings ]] || return 0
@@ -129,46 +150,58 @@ read_postgresql_header() {
     wait_for_server
 }
 
-# with_search_path FUNCTION [ARGUMENT…]: runs one of search-path.sh, with the container's client.
-with_search_path() (
-    here=${self%/*}
-    # shellcheck disable=SC2317,SC2329 # that file calls it
-    sql() { inside sql --dbname "$@"; }
+# run_postgresql_loader [MODE]: the script for the host's own servers does the work, with the container's client.
+run_postgresql_loader() (
+    # shellcheck disable=SC2317,SC2329 # the script calls it
+    psql() { run_sql "$@"; }
+    rewind_dump
     # shellcheck source=/dev/null
-    source "$here/search-path.sh"
-    "$@"
+    source "${self%/*}/load-postgresql.sh" "${1-}"
 )
 
-# Runs stdin. If PostgreSQL fails, the database that it was loading is the newest one.
-run_dump() {
-    local errors name quoted
-    if [[ $kind != postgresql ]]; then
-        limit=24h inside sql >/dev/null
-    elif ! errors=$(with_search_path choose_search_path | limit=24h inside sql --set VERBOSITY=verbose 2>&1 >/dev/null); then
-        echo "$errors" >&2
-        name=$(inside sql <<<'SELECT datname FROM pg_database ORDER BY oid DESC LIMIT 1')
-        quoted=${name//\\/\\\\} quoted=${quoted//\'/\\\'}
-        with_search_path explain_search_path "$errors" "dbname='$quoted'" "$name" >&2
-        return 1
-    fi
+# A health check of the container may have failed at the fence, and Compose starts nothing that depends on an unhealthy container.
+open_to_users() {
+    local deadline=$((SECONDS + 120))
+    lower_fence
+    while [[ $(ask_docker container inspect --format '{{.State.Health.Status}}' "$container" 2>/dev/null) == unhealthy ]] && ((SECONDS < deadline)); do
+        sleep 1
+    done
 }
 
-# Starts the container, and loads stdin. The clients accept a dump that ends too early, so sed looks for its last line.
+# Keeps what was written between the start of the fresh server and its fence. The image's scripts may have made tables.
+keep_first_rows() {
+    local names
+    mapfile -t names < <(run_sql <<<"SELECT DISTINCT table_schema FROM information_schema.tables
+        WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
+    ((${#names[@]})) || return 0
+    (umask 077 && save_replaced "${names[@]}" </dev/null >"$old/written-before-the-load.sql")
+}
+
+# Starts the container, whose data directory is empty, and loads stdin.
 load_dump() {
-    local header="" mark
     switch_container start
     wait_for_server
-    [[ $kind != postgresql ]] || read_postgresql_header
-    # The scheduler of pg_cron would keep its database from being dropped, and would run jobs on half of the data.
-    if [[ $kind == postgresql && $(inside sql <<<'SHOW shared_preload_libraries') == *pg_cron* ]]; then
-        { printf %s "$header" && cat; } | CX_DISCARD_OLD=1 load_one_postgresql
+    if [[ $kind == postgresql ]]; then
+        read_postgresql_header
+        load_with_path run_postgresql_loader fresh
+        # The workers of an extension, such as pg_cron, have ended when their database got its name.
+        [[ -n $(run_sql <<<'SHOW shared_preload_libraries') ]] || return 0
         switch_container restart
         wait_for_server
         return
     fi
-    mark=$({ { printf %s "$header" && cat; } | LC_ALL=C sed '/^-- [A-Za-z]* database cluster dump complete$/w /dev/fd/3' |
-        run_dump; } 3>&1) || fail "the dump of $service does not load" 65
-    [[ -n $mark ]] || fail "the dump of $service is not complete" 65
+    if [[ $command == load ]]; then
+        raise_fence
+        if [[ -d $old ]]; then keep_first_rows; fi
+    fi
+    read_dump | run_sql >/dev/null || fail "the dump of $service does not load" 65
+    open_to_users
+}
+
+# Fails unless the dump has its last line. The clients accept one that ends too early.
+check_end() {
+    rewind_dump
+    [[ $(tail -c 1000 | tr -d '\0') =~ $'\n'"-- "([A-Za-z]+ database cluster dump complete|Dump completed) ]] || fail "the dump of $service is not complete" 65
 }
 
 # The rules for logins come last, because they need the dump's roles and the maps of pg_ident.conf.
@@ -211,10 +244,12 @@ has_entries() {
 }
 
 undo_load() {
+    lower_fence
     if [[ -n $project ]]; then find_container; fi
     switch_container stop
     [[ ! -d $live ]] || find "$live" -xdev -mindepth 1 -delete
     [[ -d $old ]] || return 0
+    rm -f "$old/written-before-the-load.sql"
     move_entries "$old" "$live"
     rmdir "$old"
     echo "The database of $service is as it was." >&2
@@ -230,68 +265,123 @@ quietly() {
     )
 }
 
-# The script for the host's own servers does the work, with the container's client.
-load_one_postgresql() (
-    # shellcheck disable=SC2317,SC2329 # the script calls it
-    psql() { limit=24h inside sql "$@"; }
-    # shellcheck source=/dev/null
-    source "${self%/*}/load-postgresql.sh"
-)
+# name_copy PLACE [ENDING]: prints the name for what this load replaces.
+name_copy() {
+    local name=$1.old-${CX_SUFFIX:-$(date -u +%Y%m%dT%H%M%SZ)}${2-}
+    while [[ -z ${CX_SUFFIX-} && -e $name ]]; do
+        sleep 1
+        name=$1.old-$(date -u +%Y%m%dT%H%M%SZ)${2-}
+    done
+    echo "$name"
+}
 
-# load_one_mariadb NAME SUFFIX: MariaDB can't rename a database, so the one that is replaced is dumped first.
+# load_one_mariadb NAME KEPT: MariaDB can't rename a database, so the one that is replaced is dumped first.
 load_one_mariadb() {
-    local place=/var/backups/${project:-$engine}-$service names end
-    local old=$place.$2.sql kept=$place.old-${CX_KEPT-}.sql
-    case ${CX_STEP-} in
-        look) if [[ -f $kept ]]; then echo kept; fi ;;&
-        look | drop | prepare) return 0 ;;
-        back) exec <"$kept" ;;
-    esac
-    names=$(inside sql <<<'SHOW DATABASES')
-    if ! grep -qxF -- "$1" <<<"$names"; then
-        old=""
-    elif [[ -n ${CX_ONLY_NEW-} ]]; then
-        fail "there is a database $1 already: choose another name, or drop it first" 73
-    elif ! (umask 077 && limit=24h inside save "$1" </dev/null >"$place.part" && sync "$place.part" && mv -T "$place.part" "$old" && sync /var/backups); then
-        rm -f "$place.part"
-        fail "no database was replaced: the present $1 can't be saved first" 74
+    local names old=""
+    if [[ ${CX_STEP-} == back ]]; then exec <"$2"; fi
+    check_end
+    [[ ${CX_STEP-} != prepare ]] || return 0
+    if [[ -z ${CX_ONLY_NEW-} ]]; then raise_fence "$1"; fi # no application knows a copy
+    names=$(run_sql <<<'SHOW DATABASES')
+    if grep -qxF -- "$1" <<<"$names"; then
+        [[ -z ${CX_ONLY_NEW-} ]] || fail "there is a database $1 already: choose another name, or drop it first" 73
+        old=$(name_copy "$place" .sql)
+        keep_databases "$old" "$1" || old=""
+        [[ -n $old${CX_DISCARD_OLD-} ]] || fail "no database was replaced: the present $1 can't be saved first" 73
     fi
-    if ! end=$({ LC_ALL=C sed '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed'* ]]; then
-        { echo "DROP DATABASE IF EXISTS \`${1//\`/\`\`}\`;" && cat "${old:-/dev/null}"; } | limit=24h inside sql >/dev/null ||
+    if ! read_dump | run_sql >/dev/null; then
+        { echo "DROP DATABASE IF EXISTS \`${1//\`/\`\`}\`;" && cat "${old:-/dev/null}"; } | run_sql >/dev/null ||
             fail "the dump is loaded only in part${old:+; the old database is in $old}" 74
         fail "the dump does not load${old:+; the old database was put back from $old}" 65
     fi
-    if [[ -n ${CX_DISCARD_OLD-} ]]; then
-        rm -f "$old"
-    elif [[ -n $old ]]; then
-        echo "note: the database $1 was replaced; the old one is kept as $old until you remove it or restore again with --discard-old" >&2
+    open_to_users
+    if [[ ${CX_STEP-} == back && ! -e $2.tar ]]; then rm -f "$2"; fi # it is in place, and must not come back a second time
+    [[ -n $old ]] || return 0
+    if discards_own_copy; then
+        rm -f "$old" "$old.tar"
+    elif [[ -z ${CX_DISCARD_OLD-} ]]; then
+        echo "note: the database $1 was replaced; the old one is kept as $old until you discard it" >&2
     fi
 }
 
-# load_one_database NAME SUFFIX: for a dump of pick-database. The container keeps its other databases.
+# load_one_database NAME: for a dump of pick-database. The container keeps its other databases.
 load_one_database() {
+    local kept=$place.old-${CX_KEPT-}.sql
+    case $kind:${CX_STEP-} in
+        mariadb:look) if [[ -f $kept ]]; then echo kept; fi ;;&
+        mariadb:discard) rm -f "$kept" "$kept.tar" ;;&
+        mariadb:look | mariadb:drop | mariadb:discard) return 0 ;;
+    esac
     find_container </dev/null
     switch_container start
     wait_for_server
-    if [[ $kind == postgresql ]]; then load_one_postgresql; else load_one_mariadb "$@"; fi
+    if [[ $kind == postgresql ]]; then
+        load_with_path run_postgresql_loader
+    else
+        trap lower_fence EXIT
+        load_one_mariadb "$1" "$kept"
+    fi
+}
+
+# put_directory_back KEPT: the file KEPT.back lets a second try go on. It names the copy of the present data, and is empty once that is whole.
+put_directory_back() {
+    local was_running=false
+    if is_container_running; then was_running=true; fi
+    switch_container stop
+    [[ -e $1.back ]] || name_copy "$live" >"$1.back"
+    old=$(<"$1.back")
+    if [[ -n $old ]]; then
+        [[ -d $old ]] || mkdir -m 700 "$old"
+        mkdir -p "$live"
+        sync "$1.back" "${1%/*}"
+        move_entries "$live" "$old"
+        sync "$live" "$old"
+        : >"$1.back"
+        sync "$1.back"
+        echo "note: what the database of $service had until now is kept in $old" >&2
+    fi
+    [[ ! -e $1/written-before-the-load.sql || -z $old ]] || mv "$1/written-before-the-load.sql" "$old/written-before-its-load.sql"
+    move_entries "$1" "$live"
+    rmdir "$1"
+    rm "$1.back"
+    if [[ -z $project ]] || $was_running; then switch_container start; fi
+}
+
+# Takes look, back or discard for a whole load. The container may be stopped.
+take_step_for_directory() {
+    local kept
+    find_container
+    live=$(locate_data)
+    kept=${live:-$place}.old-$CX_KEPT
+    [[ -d $kept ]] || return 0
+    [[ -n $live || $CX_STEP == discard ]] || fail "the data of $service is in no volume, so cx can't put its copy back: it is in $kept" 73
+    case $CX_STEP in
+        look) echo kept ;;
+        back) put_directory_back "$kept" ;;
+        discard) rm -rf --one-file-system -- "$kept" ;;
+    esac
 }
 
 do_load() {
-    local suffix first=""
-    suffix=old-${CX_SUFFIX:-$(date -u +%Y%m%dT%H%M%SZ)}
+    local first=""
     parse_database "$@"
     if [[ $engine == docker ]]; then
         command -v docker >/dev/null || fail "this host lacks Docker: sudo apt install docker.io docker-cli docker-compose" 69
         systemctl start docker.service 2>/dev/null || systemctl start snap.docker.dockerd.service 2>/dev/null || true # the next command says why
     fi
-    if [[ -z $project && -n $unit ]]; then container=$service switch_container start; fi # only then does the container exist
+    if [[ -z $project && -n $unit ]] && ! ask_docker container inspect "$service" &>/dev/null; then
+        container=$service switch_container start # only then does the container exist
+    fi
+    spool_dump
     IFS= read -r first || true
-    [[ -z ${CX_STEP-} ]] || first="-- One database: $CX_DATABASE" # see tools/restore/services/database_steps.h
-    if [[ $first == "-- One database: "* ]]; then
-        load_one_database "${first#*: }" "$suffix"
+    if [[ -n ${CX_STEP-} && -z $CX_DATABASE ]]; then # see tools/restore/services/database_steps.h
+        take_step_for_directory
+        return
+    elif [[ -n ${CX_STEP-} || $first == "-- One database: "* ]]; then
+        load_one_database "${CX_DATABASE:-${first#*: }}"
         return
     fi
-    exec < <(printf '%s\n' "$first" && cat)
+    check_end
     if [[ -n $project ]]; then
         read_description
         choose_files
@@ -300,7 +390,7 @@ do_load() {
     find_container
     live=$(locate_data)
     switch_container stop
-    old=${live:-/var/backups/${project:-$engine}-$service}.$suffix
+    old=$(name_copy "${live:-$place}")
     if [[ -z $live ]]; then
         mkdir -m 700 "$old"
         "$engine" cp --archive "$container:$data" "$old" || rmdir "$old"
@@ -318,10 +408,10 @@ do_load() {
     load_dump
     trap - EXIT
     put_settings_back
-    if [[ -n ${CX_DISCARD_OLD-} ]]; then
-        rm -rf --one-file-system -- "${old%-*}"-????????T??????Z
-    elif [[ -d $old ]]; then
-        echo "note: the old database of $service is kept in $old, until you remove it or restore again with --discard-old" >&2
+    if discards_own_copy; then
+        rm -rf --one-file-system -- "$old"
+    elif [[ -d $old && -z ${CX_DISCARD_OLD-} ]]; then
+        echo "note: the old database of $service is kept in $old until you discard it" >&2
     fi
 }
 
@@ -340,7 +430,7 @@ handle_old_files() {
 handle_old() {
     local answer live
     parse_database "${@:2}"
-    handle_old_files "$1" "/var/backups/${project:-$engine}-$service"
+    handle_old_files "$1" "$place"
     find_container
     live=$(locate_data 2>/dev/null) || true # no load has been there either
     if [[ -n $live ]]; then handle_old_files "$1" "$live"; fi
@@ -377,6 +467,8 @@ do_drill() {
     local options words source target
     local -A originals=()
     parse_database "$@"
+    spool_dump
+    check_end
     find_container
     container=cx-drill-$project.$service unit=""
     (umask 077 && : >>"/run/$container.lock" && chmod 600 "/run/$container.lock") # whoever can open it can hold it

@@ -5,6 +5,7 @@
 #   server   prints the server's pid, if it answers and can be dumped. The temporary server of a first start does not count
 #   dump     prints all databases and their users
 #   save     prints the databases of MariaDB that follow
+#   pack     prints a tar archive of the files of MariaDB that match the patterns that follow
 #   user     prints the account that dumps MariaDB
 #   sql      runs stdin; the arguments go to the client
 #   configure   adds stdin to the settings of PostgreSQL
@@ -139,6 +140,7 @@ mariadb_login() {
     dumper=$(command -v mariadb-dump || echo mysqldump)
     socket=$(server_arguments | grep -e '^--socket=') || socket=--protocol=socket
     password=$(setting "${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}" "${MARIADB_ROOT_PASSWORD_FILE:-$MYSQL_ROOT_PASSWORD_FILE}")
+    if [ -n "$CX_FENCE_PASSWORD" ] && try_login root "$CX_FENCE_PASSWORD"; then return; fi # see mariadb-replace.bash
     if try_login root "$password" || try_login root ""; then return; fi
     [ -n "$MARIADB_RANDOM_ROOT_PASSWORD$MYSQL_RANDOM_ROOT_PASSWORD$MARIADB_ROOT_PASSWORD_HASH$MARIADB_ROOT_PASSWORD_HASH_FILE" ] ||
         fail "root can't log in with the password of the container's variables: $answer"
@@ -175,6 +177,11 @@ dump_databases() {
 mariadb_save() {
     dump_readable dump_databases "$@"
     exit "$dump_status"
+}
+
+mariadb_pack() {
+    cd "$(mariadb_sql -e 'SELECT @@datadir')"
+    pack_matching "$@"
 }
 
 mariadb_dump() {

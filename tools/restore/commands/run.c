@@ -49,8 +49,6 @@ static const cx_option options[] = {
      "devices, and root's links in directories of others. Use it only if nobody but root could "
      "make the backup. It is the default for a backup that this host has signed with today's "
      "sign.key, if only root can read that and --trusted-key is not given"},
-    {"with-search-path", CX_FLAG(restore_options, with_search_path), NULL, NULL,
-     RESTORE_SEARCH_PATH_HELP},
     {"recovery", CX_TEXT(restore_options, recovery), "FILE", NULL,
      "for caxton recover: its plan, by which a new host keeps its own disks, network and login"},
     {"in-recovery", CX_FLAG(restore_options, in_recovery), NULL, NULL,

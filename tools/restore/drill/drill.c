@@ -36,7 +36,7 @@ struct drill_options {
     const char *max_files;
     int64_t files_ms;
     bool no_start, no_named_files;
-    bool keep, with_search_path;
+    bool keep;
 };
 
 static const cx_option options[] = {
@@ -52,8 +52,6 @@ static const cx_option options[] = {
      "restore and check only; start no node"},
     {"no-named-files", CX_FLAG(struct drill_options, no_named_files), NULL, NULL,
      "don't look in the backup for the files that this host's settings name"},
-    {"with-search-path", CX_FLAG(struct drill_options, with_search_path), NULL, NULL,
-     "load the dumps of PostgreSQL as a restore with this option does"},
     {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL,
      "keep the scratch directory, for a week at least"},
     {"progress", CX_CHOICE(struct drill_options, progress), "auto|json|none", "auto",
@@ -320,25 +318,15 @@ static bool can_verify(const json_t *service)
            drill_can_run_as(cx_json_text_or_empty(service, "user"));
 }
 
-static void add_hint(json_t *step, const cx_err *err)
-{
-    CX_AUTO(cx_free) char *detail = cx_format("%s (%s)", err->message, err->hint);
-
-    json_object_set_new(step, "detail", cx_json_text(detail));
-}
-
 static void load_dumps(struct drill *drill, const cx_run *run, const restore_backup *backup,
                        const json_t *service)
 {
     for (size_t i = 0; i < backup->index.count && !cx_interrupted(); i++) {
         const cx_content_entry *entry = &backup->index.entries[i];
-        const drill_dump dump = {service,
-                                 backup->manifest->node_id,
-                                 entry->path,
-                                 drill->scratch,
-                                 drill->data,
-                                 restore_step_ms(run, VERIFY_TIMEOUT_MS),
-                                 drill->option->with_search_path};
+        const drill_dump dump = {service,     backup->manifest->node_id,
+                                 entry->path, drill->scratch,
+                                 drill->data, restore_step_ms(run, VERIFY_TIMEOUT_MS),
+                                 run};
         cx_err err = {0};
 
         if (strcmp(entry->component, cx_manifest_streams) != 0)
@@ -351,8 +339,6 @@ static void load_dumps(struct drill *drill, const cx_run *run, const restore_bac
         case DRILL_FAILED:
             cx_wrap(&err, "%s", dump.name);
             note_step(drill, "load", false, &err);
-            if (err.hint[0] != '\0')
-                add_hint(json_array_get(drill->steps, json_array_size(drill->steps) - 1), &err);
             break;
         case DRILL_NOT_TRIED:
             cx_remark(run, "%s was not loaded: %s", dump.name, err.message);

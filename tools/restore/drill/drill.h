@@ -30,7 +30,7 @@ typedef struct drill_dump {
     const char *name; /* of the stream, and of its file in `data` */
     const char *scratch, *data;
     int64_t timeout_ms;
-    bool uses_search_path;
+    const cx_run *run;
 } drill_dump;
 
 typedef enum drill_outcome { DRILL_LOADED, DRILL_FAILED, DRILL_NOT_TRIED } drill_outcome;

@@ -9,12 +9,11 @@
 
 #include "base/io.h"
 #include "base/namespaces.h"
-#include "base/proc.h"
 #include "drill.h"
 #include "restore/host/apart.h"
 #include "service/service_command.h"
 
-enum { PROBE_MS = 60000, ERRORS_MAX = 1024 * 1024, STATUS_CANNOT_TRY = 69 };
+enum { PROBE_MS = 60000, STATUS_CANNOT_TRY = 69 };
 
 static const char *const system_folders[] = {"/usr",   "/bin", "/sbin", "/lib",
                                              "/lib64", "/etc", "/sys"};
@@ -133,21 +132,15 @@ static bool enter_sandbox(const cx_list *sandbox, const cx_user *user, const cx_
 }
 
 /* Tries all that comes before the command: a host may forbid namespaces or a change of user, which is no fault of the dump. */
-static bool try_sandbox(const cx_list *entry, const cx_user *user, cx_err *err)
+static bool try_sandbox(const cx_run *run, const cx_list *entry, const cx_user *user, cx_err *err)
 {
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     CX_AUTO(cx_list_free) cx_list argv = {0};
 
     add_words(&argv, (const char *const *)entry->items);
     if (user->uid != geteuid())
         cx_become_user_by_command(user, &argv);
     cx_list_add(&argv, "/bin/true");
-    return cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .timeout_ms = PROBE_MS,
-                                       .output_max = ERRORS_MAX},
-                       &result, err) &&
-           (result.status == 0 ||
-            cx_fail(err, CX_UNAVAILABLE, "%s", restore_last_words(&result.errors)));
+    return restore_call_words(run, NULL, (const char *const *)argv.items, false, PROBE_MS, err);
 }
 
 /* ---- one dump */
@@ -179,31 +172,6 @@ static bool watch_room(void *folder, cx_bytes output, cx_err *err)
     return drill_check_room(folder, 0, err);
 }
 
-static drill_outcome run_command(const cx_proc_spec *spec, const drill_dump *dump, char **summary,
-                                 cx_err *err)
-{
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-
-    if (!cx_proc_run(spec, &result, err)) /* a lack of room is no fault of the dump */
-        return err->code == CX_TOO_LARGE ? DRILL_NOT_TRIED : DRILL_FAILED;
-    if (result.timed_out) {
-        cx_fail(err, CX_TIMEOUT, "timed out after %lld s", (long long)spec->timeout_ms / 1000);
-        return DRILL_FAILED;
-    }
-    if (result.status == 0)
-        return DRILL_LOADED;
-    if (restore_lacks_search_path(&result.errors, CX_CORRUPT, err))
-        cx_hint(err, "load it anyway: sudo caxton restore --with-search-path --service %s",
-                cx_json_text_or_empty(dump->service, "service"));
-    else
-        cx_fail(err, CX_CORRUPT, "exit status %d: %s", result.status,
-                restore_last_words(&result.errors));
-    if (result.status == STATUS_CANNOT_TRY)
-        return DRILL_NOT_TRIED;
-    *summary = cx_format("%s: exit status %d", dump->name, result.status);
-    return DRILL_FAILED;
-}
-
 static drill_outcome load_dump(const drill_dump *dump, const json_t *words, const cx_user *user,
                                bool is_sandboxed, char **summary, cx_err *err)
 {
@@ -211,15 +179,14 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
     cx_scratch tmp = {.path = cx_path_join(dump->scratch, "load"), .lock = -1};
     CX_AUTO(cx_free) char *work = cx_path_join(tmp.path, "work");
     CX_AUTO(cx_list_free) cx_list command = {0};
-    CX_AUTO(cx_list_free) cx_list argv = {0};
-    CX_AUTO(cx_list_free) cx_list env = {0};
+    CX_AUTO(restore_call_free) restore_call call = {0};
     CX_AUTO(cx_fd_close) int fd = -1;
     CX_AUTO(cx_namespaces_close)
     cx_namespaces namespaces = {0}; /* they end before tmp is removed */
 
-    cx_list_take(&env, cx_format("CX_STREAM=%s", dump->name));
-    restore_pass_search_path(dump->uses_search_path, &env);
-    if (!cx_service_command_as(dump->service, words, dump->node_id, user, &command, &env, err) ||
+    cx_list_take(&call.env, cx_format("CX_STREAM=%s", dump->name));
+    if (!cx_service_command_as(dump->service, words, dump->node_id, user, &command, &call.env,
+                               err) ||
         !make_folders(tmp.path, work, user, err) || !open_dump(dump, user, &fd, err) ||
         (!is_sandboxed && !drill_open_scratch(dump->scratch, user, err)))
         return DRILL_FAILED;
@@ -227,22 +194,28 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
         CX_AUTO(cx_list_free) cx_list sandbox = {0};
 
         add_sandbox(words, tmp.path, &sandbox);
-        if (!enter_sandbox(&sandbox, user, &env, &namespaces, &argv, err) ||
-            !try_sandbox(&argv, user, err)) {
+        if (!enter_sandbox(&sandbox, user, &call.env, &namespaces, &call.argv, err) ||
+            !try_sandbox(dump->run, &call.argv, user, err)) {
             cx_wrap(err, "this host can't isolate a scratch server");
             return DRILL_NOT_TRIED;
         }
     }
-    add_words(&argv, (const char *const *)command.items);
-    return run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .env = (const char *const *)env.items,
-                                       .folder = work,
-                                       .input_fd = fd,
-                                       .timeout_ms = dump->timeout_ms,
-                                       .output_max = ERRORS_MAX,
-                                       .take = watch_room,
-                                       .arg = tmp.path},
-                       dump, summary, err);
+    add_words(&call.argv, (const char *const *)command.items);
+    call.spec = (cx_proc_spec){.folder = work,
+                               .input_fd = fd,
+                               .timeout_ms = dump->timeout_ms,
+                               .take = watch_room,
+                               .arg = tmp.path};
+    if (restore_call_run(dump->run, &call, err))
+        return DRILL_LOADED;
+    /* A lack of room is no fault of the dump. */
+    if (err->code == CX_TOO_LARGE || call.status == STATUS_CANNOT_TRY)
+        return DRILL_NOT_TRIED;
+    if (call.status != 0) {
+        err->code = CX_CORRUPT;
+        *summary = cx_format("%s: exit status %d", dump->name, call.status);
+    }
+    return DRILL_FAILED;
 }
 
 drill_outcome drill_load(const drill_dump *dump, char **summary, cx_err *err)

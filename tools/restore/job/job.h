@@ -65,7 +65,6 @@ typedef struct restore_job {
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
     bool gives_rights;
     bool discards_old;
-    bool uses_search_path;
     bool takes_back;     /* a merge puts a kept copy back */
     bool has_changed;    /* live data */
     bool is_whole;       /* all of it is in place */

@@ -4,7 +4,7 @@
  *   drop      gives that up
  *   switch    stdin is the dump. The database becomes that of the dump
  *   look      prints "kept" if there is a copy whose name has .old-CX_KEPT
- *   back      the database becomes that copy
+ *   back      the database becomes that copy, which is then gone
  *   discard   removes that copy
  *
  * CX_DATABASE and CX_SERVER name the database. What switch and back replace is kept, and CX_SUFFIX may give the time in its name.
@@ -14,7 +14,7 @@
 
 #include "services.h"
 
-/* `database` is {name, service, stream, server, suffix, with_search_path, discards_old}, as a restore's record has it. It has
+/* `database` is {name, service, stream, server, suffix, discards_old}, as a restore's record has it. It has
  * `is_foreign` if its loader knows no steps, and `is_kept` after a look. */
 
 bool restore_knows_steps(const json_t *stream);

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/io.h"
-#include "base/proc.h"
 #include "config/share.h"
 #include "service/notes.h"
 #include "service/restores.h"
@@ -52,22 +51,20 @@ static bool ask(const struct survey *survey, const json_t *service, json_t *stre
                 const char *verb, const char *only, json_t *found, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *asking = json_copy(stream);
-    CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     const int64_t limit_ms = strcmp(verb, "list") == 0 ? LIST_MS : DISCARD_MS;
+    CX_AUTO(restore_call_free)
+    restore_call call = {
+        .spec = {.folder = "/", .timeout_ms = restore_step_ms(survey->run, limit_ms)}};
 
-    cx_list_take(&env, cx_format("CX_ONLY=%s", only));
+    cx_list_take(&call.env, cx_format("CX_ONLY=%s", only));
     json_object_set_new(asking, "load", make_command(stream, verb));
-    if (!cx_service_stream_command(service, asking, "load", survey->config->node_id, &argv, &env,
-                                   err) ||
-        !cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                     .env = (const char *const *)env.items,
-                                     .folder = "/",
-                                     .timeout_ms = restore_step_ms(survey->run, limit_ms),
-                                     .output_max = OUTPUT_MAX},
-                     &result, err))
-        return false;
-    for (char *rest = (char *)result.output.data, *line; (line = strsep(&rest, "\n")) != NULL;) {
+
+    const bool has_answered =
+        cx_service_stream_command(service, asking, "load", survey->config->node_id, &call.argv,
+                                  &call.env, err) &&
+        restore_call_run(survey->run, &call, err);
+
+    for (char *rest = (char *)call.output.data, *line; (line = strsep(&rest, "\n")) != NULL;) {
         CX_AUTO(cx_json_free) json_t *database = NULL;
 
         if (line[0] == '\0')
@@ -76,10 +73,7 @@ static bool ask(const struct survey *survey, const json_t *service, json_t *stre
             return false;
         json_array_append(found, database);
     }
-    if (result.timed_out)
-        return cx_fail(err, CX_TIMEOUT, "its server does not answer in time");
-    return result.status == 0 ||
-           cx_fail(err, CX_UNAVAILABLE, "%s", restore_last_words(&result.errors));
+    return has_answered;
 }
 
 /* Several services may have dumps of one server. */

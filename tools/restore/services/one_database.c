@@ -6,13 +6,12 @@
 #include <unistd.h>
 
 #include "base/io.h"
-#include "base/proc.h"
 #include "base/time.h"
 #include "config/share.h"
 #include "service/service_command.h"
 #include "services.h"
 
-enum { ERRORS_MAX = 64 * 1024, NAME_BYTES_MAX = 63 };
+enum { NAME_BYTES_MAX = 63 };
 
 /* The loaders of cx change only what a dump has. Another command may empty the server first. */
 bool restore_has_known_loader(const json_t *stream)
@@ -60,17 +59,9 @@ bool restore_list_database_services(const cx_config *config, cx_list *names, cx_
     return true;
 }
 
-struct cut {
-    int dump_fd, part_fd;
-    cx_progress progress;
-};
-
-static bool write_part(void *arg, cx_bytes piece, cx_err *err)
+static bool write_part(void *fd, cx_bytes piece, cx_err *err)
 {
-    struct cut *cut = arg;
-
-    cx_progress_follow(&cut->progress, cut->dump_fd, cx_now_ms());
-    return cx_write_all(cut->part_fd, piece, "the dump of the database", err);
+    return cx_write_all(*(int *)fd, piece, "the dump of the database", err);
 }
 
 /* Replaces the dump by its part. NOT_FOUND: it has no such database. */
@@ -79,43 +70,27 @@ static bool pick_database(const cx_run *run, const restore_job *job, const json_
 {
     CX_AUTO(cx_free) char *program = cx_share_path("services/pick-database");
     CX_AUTO(cx_json_free) json_t *picking = json_copy((json_t *)(uintptr_t)stream);
-    CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(restore_call_free) restore_call call = {0};
     CX_AUTO(cx_fd_close) int dump_fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), part_fd = -1;
 
     if (dump_fd < 0 || unlink(path) < 0 ||
         (part_fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
         return cx_fail_errno(err, "open %s", path);
     json_object_set_new(picking, "load", json_pack("[s]", program));
-    if (!cx_service_stream_command(job->service, picking, "load", job->config->node_id, &argv, &env,
-                                   err))
+    if (!cx_service_stream_command(job->service, picking, "load", job->config->node_id, &call.argv,
+                                   &call.env, err))
         return false;
-    cx_list_add(&argv, job->database.name);
-    cx_list_add(&argv, job->database.copy_name ?: "");
-
-    struct cut cut = {dump_fd, part_fd,
-                      cx_progress_start(job->progress_kind, "reading the dump", 0, cx_now_ms())};
-    const bool has_run = cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                                     .env = (const char *const *)env.items,
-                                                     .folder = "/",
-                                                     .input_fd = dump_fd,
-                                                     .output_max = ERRORS_MAX,
-                                                     .take = write_part,
-                                                     .arg = &cut},
-                                     &result, err);
-
-    cx_progress_erase(&cut.progress);
-    if (!has_run)
-        return false;
-    if (result.status == 0) {
-        restore_remark_notes(run, &result.errors);
+    cx_list_add(&call.argv, job->database.name);
+    cx_list_add(&call.argv, job->database.copy_name ?: "");
+    call.spec =
+        (cx_proc_spec){.folder = "/", .input_fd = dump_fd, .take = write_part, .arg = &part_fd};
+    call.progress = cx_progress_start(job->progress_kind, "reading the dump", 0, cx_now_ms());
+    if (restore_call_run(run, &call, err))
         return true;
-    }
-    cx_fail(err,
-            result.status == EX_NOINPUT ? CX_NOT_FOUND
-            : result.status == EX_USAGE ? CX_USAGE
-                                        : CX_INVALID,
-            "%s", restore_last_words(&result.errors));
+    if (call.status != 0)
+        err->code = call.status == EX_NOINPUT ? CX_NOT_FOUND
+                    : call.status == EX_USAGE ? CX_USAGE
+                                              : CX_INVALID;
     err->message[strcspn(err->message, "\n")] = '\0';
     return cx_wrap(err, "%s", restore_name(path));
 }

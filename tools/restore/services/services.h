@@ -1,9 +1,9 @@
 /* Stops and starts the node and the services around a restore, and loads their dumps. */
 #pragma once
 
+#include "call.h"
 #include "one_database.h"
 #include "restore/choose/choose.h"
-#include "search_path.h"
 
 /* ---- node.c */
 

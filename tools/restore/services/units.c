@@ -1,58 +1,16 @@
 /* The order of a service's restore: stop, files, the database alone, load, the rest, after_restore. */
-#include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/interrupt.h"
 #include "base/io.h"
-#include "base/proc.h"
 #include "base/time.h"
 #include "database_steps.h"
 #include "restore/place/old.h"
 #include "service/service_command.h"
 
-enum {
-    UNIT_TIMEOUT_MS = 300 * 1000,
-    OUTPUT_MAX = 64 * 1024,
-    UNREAD_MS = 30 * 1000,
-    AFTER_RESTORE_MS = 6 * 3600 * 1000
-};
-
-/* A command that is cut off could restore more than was meant. */
-static bool offer_search_path(const cx_run *run, cx_err *err)
-{
-    static const char start[] = "load it anyway: ";
-    CX_AUTO(cx_free) char *command = restore_repeat_with_search_path();
-
-    if (sizeof start + strlen(command) <= sizeof err->hint)
-        return cx_hint(err, "%s%s", start, command);
-    cx_remark(run, "%s%s", start, command);
-    return cx_hint(err, "%sadd --with-search-path to this command", start);
-}
-
-/* progress (may be NULL) is erased before the command's notes are shown. */
-static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char *what,
-                        cx_progress *progress, cx_err *err)
-{
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    const bool has_run = cx_proc_run(spec, &result, err);
-
-    if (progress != NULL)
-        cx_progress_erase(progress);
-    if (!has_run)
-        return cx_wrap(err, "%s", what);
-    restore_remark_notes(run, &result.errors);
-    if (result.timed_out)
-        return cx_fail(err, CX_TIMEOUT, "%s: no end after %lld s", what,
-                       (long long)spec->timeout_ms / 1000);
-    if (result.status != 0 && restore_lacks_search_path(&result.errors, CX_UNAVAILABLE, err))
-        return offer_search_path(run, err) || cx_wrap(err, "%s", what);
-    return result.status == 0 ||
-           cx_fail(err, CX_UNAVAILABLE, "%s: exit status %d: %.300s", what, result.status,
-                   result.errors.size > 0 ? (const char *)result.errors.data : "it says nothing");
-}
+enum { UNIT_TIMEOUT_MS = 300 * 1000, UNREAD_MS = 30 * 1000, AFTER_RESTORE_MS = 6 * 3600 * 1000 };
 
 /* ---- what a description says */
 
@@ -97,45 +55,29 @@ static bool can_switch(const restore_services *services, const char *command, co
            (command != NULL || (units->count > 0 && cx_exists("/run/systemd/system")));
 }
 
-/* Restored files may define units: Debian makes one for each directory of /etc/postgresql. */
-static void reload_units(const cx_run *run)
-{
-    const char *const argv[] = {"systemctl", "daemon-reload", NULL};
-    cx_err ignored;
-
-    if (geteuid() == 0)
-        (void)!run_command(run, &(cx_proc_spec){.argv = argv, .timeout_ms = UNIT_TIMEOUT_MS}, "",
-                           NULL, &ignored);
-}
-
 /* verb: stop, start. command (may be NULL) takes the place of systemctl. */
 static bool switch_units(const cx_run *run, const restore_services *services, const char *verb,
                          const char *command, const cx_list *units, cx_err *err)
 {
-    CX_AUTO(cx_free) char *what = cx_format("%s the units of the service", verb);
+    const char *const reload[] = {"systemctl", "daemon-reload", NULL};
+    const bool starts = strcmp(verb, "start") == 0;
     CX_AUTO(cx_list_free) cx_list argv = {0};
+    cx_err ignored;
 
     if (!can_switch(services, command, units))
         return true;
-    if (command != NULL) {
-        cx_list_add(&argv, "/bin/sh");
-        cx_list_add(&argv, "-c");
-        cx_list_add(&argv, command);
-    } else {
-        if (strcmp(verb, "start") == 0)
-            reload_units(run);
-        cx_list_add(&argv, "systemctl");
-        cx_list_add(&argv, verb);
-        cx_list_add(&argv, "--");
-        for (size_t i = 0; i < units->count; i++)
-            cx_list_add(&argv, units->items[i]);
-    }
-    return run_command(run,
-                       &(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .timeout_ms = restore_step_ms(run, UNIT_TIMEOUT_MS),
-                                       .output_max = OUTPUT_MAX,
-                                       .is_repair = strcmp(verb, "start") == 0 || cx_interrupted()},
-                       what, NULL, err);
+    /* Restored files may define units: Debian makes one for each directory of /etc/postgresql. */
+    if (command == NULL && starts && geteuid() == 0)
+        (void)!restore_call_words(run, NULL, reload, false, UNIT_TIMEOUT_MS, &ignored);
+    cx_list_add(&argv, "systemctl");
+    cx_list_add(&argv, verb);
+    cx_list_add(&argv, "--");
+    for (size_t i = 0; i < units->count; i++)
+        cx_list_add(&argv, units->items[i]);
+    return restore_call_words(run, command, (const char *const *)argv.items,
+                              starts || cx_interrupted(), restore_step_ms(run, UNIT_TIMEOUT_MS),
+                              err) ||
+           cx_wrap(err, "%s the units of the service", verb);
 }
 
 /* One restore of a service. */
@@ -225,8 +167,7 @@ bool restore_open_dumps(const restore_job *job, cx_scratch *scratch, cx_err *err
 
 static bool check_load(const restore_job *job, const char *name, const json_t *stream, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list argv = {0};
-    CX_AUTO(cx_list_free) cx_list env = {0};
+    CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
 
     if (json_object_get(stream, "load") == NULL ||
         cx_service_stream_command(job->service, stream, "load", job->config->node_id, &argv, &env,
@@ -258,7 +199,6 @@ struct load {
     bool starts_database;
     bool may_need_all; /* nobody has said which unit is its database */
     int64_t began_ms;
-    cx_progress progress;
 };
 
 /* A service file that was written for 0.3.0 names no `unit` in its streams, and counts on all units running. */
@@ -270,13 +210,12 @@ static bool start_all_for(const struct load *load, const char *reason, cx_err *e
     return start_service(load->order, err);
 }
 
-/* Shows how far the command is, and ends the wait of one that waits for a stopped server. */
+/* Ends the wait of a command that waits for a stopped server. */
 static bool watch_load(void *arg, cx_bytes output, cx_err *err)
 {
     struct load *load = arg;
 
     (void)output;
-    cx_progress_follow(&load->progress, load->fd, cx_now_ms());
     return !load->may_need_all || restore_find_loader(load->stream) != NULL ||
            load->order->is_started || cx_now_ms() - load->began_ms < UNREAD_MS ||
            lseek(load->fd, 0, SEEK_CUR) > 0 ||
@@ -285,34 +224,26 @@ static bool watch_load(void *arg, cx_bytes output, cx_err *err)
 
 static bool run_load(struct load *load, cx_err *err)
 {
-    const restore_job *job = load->order->job;
+    restore_job *job = load->order->job;
     const json_t *noted = cx_json_find(job->noted_dumps, "stream", load->name);
-    CX_AUTO(cx_list_free) cx_list argv = {0};
-    CX_AUTO(cx_list_free) cx_list env = {0};
-    CX_AUTO(cx_free) char *what = cx_format("load %s", load->name);
+    CX_AUTO(restore_call_free)
+    restore_call call = {.spec = {.input_fd = load->fd, .take = watch_load, .arg = load}};
 
     if (lseek(load->fd, 0, SEEK_SET) < 0)
-        return cx_fail_errno(err, "%s", what);
+        return cx_fail_errno(err, "load %s", load->name);
     load->began_ms = cx_now_ms();
-    load->progress = cx_progress_start(job->progress_kind, "loading the dump", 0, load->began_ms);
-    cx_list_take(&env, cx_format("CX_STREAM=%s", load->name));
-    cx_list_add(&env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
-    cx_list_add(&env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
-    restore_pass_search_path(job->uses_search_path, &env);
-    cx_list_take(&env, cx_format("CX_SUFFIX=%s", restore_suffix_for(noted)));
-    cx_list_add(&env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
-                                                                     : "CX_DISCARD_OLD");
-    load->order->job->has_changed = true;
-    return cx_service_stream_command(job->service, load->stream, "load", job->config->node_id,
-                                     &argv, &env, err) &&
-           run_command(load->order->run,
-                       &(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .env = (const char *const *)env.items,
-                                       .input_fd = load->fd,
-                                       .output_max = OUTPUT_MAX,
-                                       .take = watch_load,
-                                       .arg = load},
-                       what, &load->progress, err);
+    call.progress = cx_progress_start(job->progress_kind, "loading the dump", 0, load->began_ms);
+    cx_list_take(&call.env, cx_format("CX_STREAM=%s", load->name));
+    cx_list_add(&call.env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
+    cx_list_add(&call.env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
+    cx_list_take(&call.env, cx_format("CX_SUFFIX=%s", restore_suffix_for(noted)));
+    cx_list_add(&call.env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
+                                                                          : "CX_DISCARD_OLD");
+    job->has_changed = true;
+    return (cx_service_stream_command(job->service, load->stream, "load", job->config->node_id,
+                                      &call.argv, &call.env, err) &&
+            restore_call_run(load->order->run, &call, err)) ||
+           cx_wrap(err, "load %s", load->name);
 }
 
 /* The loaders of cx read only when they have reached their server. */
@@ -409,20 +340,14 @@ bool restore_replace_service(const cx_run *run, restore_job *job, const restore_
 
 bool restore_run_last_command(const cx_run *run, const restore_job *job, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list argv = {0};
-    CX_AUTO(cx_list_free) cx_list env = {0};
+    CX_AUTO(restore_call_free)
+    restore_call call = {
+        .spec = {.folder = "/", .timeout_ms = restore_step_ms(run, AFTER_RESTORE_MS)}};
 
-    if (!cx_service_command(job->service, restore_last_command(job->service), job->config->node_id,
-                            false, &argv, &env, err))
-        cx_wrap(err, "after_restore");
-    else if (run_command(run,
-                         &(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                         .env = (const char *const *)env.items,
-                                         .folder = "/",
-                                         .timeout_ms = restore_step_ms(run, AFTER_RESTORE_MS),
-                                         .output_max = OUTPUT_MAX},
-                         "after_restore", NULL, err))
-        return true;
-    return cx_hint(err,
+    return (cx_service_command(job->service, restore_last_command(job->service),
+                               job->config->node_id, false, &call.argv, &call.env, err) &&
+            restore_call_run(run, &call, err)) ||
+           cx_wrap(err, "after_restore") ||
+           cx_hint(err,
                    "the data is restored; only this command of the service file is left to run");
 }

@@ -224,7 +224,6 @@ static bool plan_job(const cx_run *run, const restore_options *option, restore_j
         restore_find_untouched(job, left_out);
     job->gives_rights = has_files && (option->with_rights || job->backup->has_true_rights);
     job->discards_old = option->discard_old;
-    job->uses_search_path = option->with_search_path;
     if (job->database.is_chosen &&
         cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
         return cx_fail(err, CX_NOT_FOUND, "backup %s has no dump", job->backup->manifest->id) ||

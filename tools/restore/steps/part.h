@@ -20,7 +20,7 @@ typedef struct restore_options {
     cx_list components;
     const char *progress;
     bool discard_old;
-    bool with_rights, with_search_path;
+    bool with_rights;
     bool partial;
     bool exact;
     bool stop_users, no_stop_users;
