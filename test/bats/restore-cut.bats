@@ -79,7 +79,7 @@ list_saved() { # ID
 find_users() {
     printf '%s\nActiveState=active\n\n' Id=apache2.service Id=till.service Id=report.timer $'Id=passing.service\nTransient=yes' >units
     printf '%s\nActiveState=inactive\n\n' $'Id=report.service\nExecStart=/opt/report\nTriggeredBy=report.timer' \
-        $'Id=off.service\nExecStart=/srv/shop/run\nUnitFileState=enabled' >>units
+        $'Id=off.service\nExecStart=/srv/shop/run' >>units
     printf '/proc/%s\n' 2/cgroup:0::/system.slice/apache2.service 2/maps:/lib{php,pq} 3/cgroup:0::/system.slice/till.service \
         '3/cmdline:mariadb shop' 4/cgroup:0::/system.slice/passing.service '4/cmdline:mariadb shop' >processes
     jq -r -L "$CX_ROOT/libexec/lib/jq" --rawfile units units --rawfile processes processes 'include "restore_users";
@@ -93,6 +93,6 @@ find_users() {
     assert_equal "$(find_users '{"databases": ["blog"], "units": ["mariadb.service"]}')" ""
     assert_equal "$(find_users '{"databases": [""], "units": ["mariadb.service"]}')" till.service
     assert_equal "$(find_users '{"databases": ["shop"], "units": ["postgresql.service"]}')" apache2.service
-    assert_equal "$(find_users '{"sqlite": ["/srv/data/app.db"]}')" report.timer
+    assert_equal "$(find_users '{"sqlite": ["/srv/data/app.db"]}')" "report.service(idle) report.timer"
     assert_equal "$(find_users '{"paths": ["/srv/shop"]}')" "off.service(idle)"
 }

@@ -222,10 +222,10 @@ def users_for($facts; $spared):
           | {name: "the unit \($unit) of the user \($user)", $unit, $user}
       else
           with_dependents($facts.units) | select(all(.[]; IN($spared[]) or is_never_stopped | not))[] | $facts.units[.] | objects
-          # One that has failed gets another try with the restored files.
+          # One that has failed gets another try with the restored files. A job that only a boot starts may be the firewall.
           | if is_running or (.ActiveState == "failed" and .Type != "oneshot") then
                 unit_user + if .Type == "oneshot" and .SubState != "exited" then {is_job: true} else {} end
-            else select(.UnitFileState == "enabled") | unit_user + {is_idle: true, is_job: true} end
+            else select(.Type != "oneshot" or (.TriggeredBy // "") != "") | unit_user + {is_idle: true, is_job: true} end
       end;
 
 def spared_owners($facts):
