@@ -54,7 +54,7 @@ static bool add_listed_root(const cx_index_entry *entry, void *arg, cx_err *err)
 
 /* ---- rules */
 
-static bool read_description(cx_source *source, const cx_host_layer *layer, const char *path,
+bool cx_host_layer_read_file(cx_source *source, const cx_host_layer *layer, const char *path,
                              cx_buffer *text, cx_err *err)
 {
     CX_AUTO(cx_content_index_free) cx_content_index index = {0};
@@ -101,7 +101,7 @@ static bool read_rest_rules(cx_source *source, cx_host_layer *layer, cx_err *err
 
     layer->facts = read_own_facts(source, layer);
     if (layer->facts == NULL &&
-        !(read_description(source, layer, path, &text, err) &&
+        !(cx_host_layer_read_file(source, layer, path, &text, err) &&
           cx_json_parse(cx_buffer_bytes(&text), RULES_MAX, path, &layer->facts, err)))
         return false;
     json_array_foreach (json_object_get(layer->facts, "left_out"), at, item)
@@ -122,7 +122,7 @@ static bool read_service_rules(cx_source *source, cx_host_layer *layer, cx_err *
     const json_t *backup, *patterns, *pattern;
     size_t at;
 
-    if (!read_description(source, layer, path, &text, err) ||
+    if (!cx_host_layer_read_file(source, layer, path, &text, err) ||
         !cx_conf_parse(cx_buffer_bytes(&text), path, &conf, &errors, err))
         return false;
     layer->description = cx_conf_to_json(cx_conf_root(conf));

@@ -47,6 +47,9 @@ void cx_host_layer_free(cx_host_layer *layer);
 /* Sets `roots`. With the host's key for names (may be NULL), that needs no request. */
 CX_MUST_CHECK bool cx_host_layer_find_roots(cx_source *source, const cx_naming *names,
                                             cx_host_layer *layer, cx_err *err);
+/* Reads a file of the component `description`. CORRUPT also if the backup has none of that path. */
+CX_MUST_CHECK bool cx_host_layer_read_file(cx_source *source, const cx_host_layer *layer,
+                                           const char *path, cx_buffer *text, cx_err *err);
 /* Reads what the backup leaves out, once. If that fails, it remarks on it, and the layer is vague. */
 void cx_host_layer_read_rules(cx_source *source, cx_host_layer *layer);
 /* Makes the rest give way at a root of a service that it covers only as it seems: the service file has named the directory by a

@@ -4,6 +4,8 @@
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=../images.bash
+source "${BASH_SOURCE[0]%/*}/../images.bash"
 
 docker_snap_unit=snap.docker.dockerd.service
 
@@ -25,15 +27,6 @@ start_docker() {
 }
 
 # ---- images
-
-# pull_image DIGEST NAME…: by now a name may stand for a newer image, which would change the data for good.
-pull_image() {
-    local name
-    docker image inspect -- "$1" &>/dev/null || tool timeout 1h docker pull --quiet -- "$1" >/dev/null 2>&1 || return
-    for name in "${@:2}"; do
-        [[ $name == *@* || $name == sha256:* ]] || tool docker tag -- "$1" "$name" 2>/dev/null || return
-    done
-}
 
 # pull_images_of SERVICE: those that its backup has noted. What can't be had stays among its lacks.
 pull_images_of() {
@@ -60,15 +53,15 @@ with_docker_online() {
     wait "$pid" || true
 }
 
-# get_image ID DIGEST FILE NAME…: a Docker with another store of images gives a loaded one another id.
+# get_image ID DIGEST FILE NAME…
 get_image() {
-    local answer
+    local loaded
     if [[ -z $3 ]]; then
         pull_image "$2" "${@:4}"
         return
     fi
-    answer=$(tool docker load --quiet --input "$3" 2>/dev/null) || return
-    if [[ $answer =~ sha256:[0-9a-f]{64} ]]; then echo "$1 ${BASH_REMATCH[0]}" >>"$kept/loaded-images"; fi
+    loaded=$(load_image --input "$3") || return
+    if [[ -n $loaded ]]; then echo "$1 $loaded" >>"$kept/loaded-images"; fi
     pull_image "$(find_image "$1")" "${@:4}"
 }
 

@@ -114,6 +114,10 @@ sum_files() {
 
 # Runs Compose as in the project's directory, after read_model. The caller's variables must not fill those of the file.
 compose_by_files() {
+    if [[ $1 == up ]]; then up_with_held_images "${@:2}"; else run_compose "$@"; fi
+}
+
+run_compose() {
     env -i -C "$directory" "PWD=$directory" "PATH=$PATH" "HOME=$home" DOCKER_CONFIG=/root/.docker \
         timeout 30m docker compose --ansi never --project-name "$project" \
         --project-directory "$directory" "${files[@]/#/--file=}" "${env_files[@]/#/--env-file=}" "$@"

@@ -13,6 +13,7 @@
  *   stayed        [path, state] of the files that the backup lacks, and that were left in place
  *   service       whose units were stopped as a whole, with its stop_command and start_command
  *   databases     as in services/database_steps.h
+ *   images        the Compose projects whose containers are replaced, as `projects` in libexec/lib/restore-images
  *   places        of each try, in their order: {folder, of, suffix, created, rights}, and `kept` with its `inode` once there is a copy
  *   is_discarded  a copy of its files was removed
  *   is_undoing    a take-back has begun to put the copies back. It removes each place that it has done

@@ -13,6 +13,9 @@ typedef struct restore_services {
     bool no_services;
     const char *hold;   /* the file that keeps the units from starting (outage.h); may be NULL */
     bool stays_stopped; /* after a failure: an earlier restore has left the data mixed */
+    bool (*after_files)(void *arg,
+                        cx_err *err); /* before a service's dumps and start; may be NULL */
+    void *arg;
 } restore_services;
 
 #define RESTORE_SERVICE_OPTIONS(type, field)                                                     \

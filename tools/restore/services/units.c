@@ -325,6 +325,8 @@ bool restore_replace_service(const cx_run *run, restore_job *job, const restore_
                       failure.message);
         return false;
     }
+    if (services->after_files != NULL && !services->after_files(services->arg, err))
+        return job->has_changed = true, false;
     json_array_foreach (dumps, at, dump) {
         const char *name = cx_json_text_or_empty(dump, "stream");
         CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);

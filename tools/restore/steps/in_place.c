@@ -6,6 +6,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "images.h"
 #include "restore/place/discard.h"
 #include "restore/services/database_steps.h"
 #include "restore/services/outage.h"
@@ -23,6 +24,7 @@ struct restore {
     size_t switched;   /* of those; the others that are prepared have a side copy */
     int databases_fd;  /* a claim: the side name is the same for each restore of a database */
     restore_outage outage;
+    restore_images images;
 };
 
 static void close_restore(struct restore *restore)
@@ -37,6 +39,7 @@ static void close_restore(struct restore *restore)
             cx_remark(restore->run, "a copy named cx_side_… may be left: %s", err.message);
     restore_parts_close(&restore->parts);
     cx_json_free(&restore->databases);
+    cx_json_free(&restore->images.plan);
     cx_fd_close(&restore->databases_fd);
     restore_outage_close(&restore->outage);
 }
@@ -129,6 +132,8 @@ static bool open_parts(struct restore *restore, cx_err *err)
         restore->option.source.latest = false;
     }
     restore->option.services.hold = outage->hold;
+    restore->option.services.after_files = restore_images_switch;
+    restore->option.services.arg = &restore->images;
     restore->option.services.stays_stopped = earlier != NULL;
     return restore_parts_open(&restore->parts, &restore->option,
                               outage->is_resumed ? in_record(restore, "parts") : NULL, err);
@@ -213,14 +218,17 @@ static bool allow_without_notes(const struct restore *restore, cx_err *err)
 
 static bool confirm_parts(const struct restore *restore, cx_err *err)
 {
-    CX_AUTO(cx_free) char *plan = restore_describe_parts(&restore->parts);
+    CX_AUTO(cx_free) char *parts = restore_describe_parts(&restore->parts);
+    CX_AUTO(cx_buffer_free) cx_buffer plan = {0};
     bool is_asked = json_array_size(restore->outage.users) > 0 ||
                     is_whole_service(&restore->option) || restore->option.databases.count > 0 ||
                     (restore->option.service != NULL && restore->outage.may_stop);
 
     for (size_t i = 0; restore->option.exact && i < restore->parts.count; i++)
         is_asked |= restore_count_added(&restore->parts.items[i].job, NULL, 0).count > 0;
-    return !is_asked || restore_outage_confirm(&restore->outage, plan, err);
+    cx_buffer_add_text(&plan, parts);
+    restore_images_describe(&restore->images, &plan);
+    return !is_asked || restore_outage_confirm(&restore->outage, (const char *)plan.data, err);
 }
 
 /* ---- 4: the record and the note */
@@ -353,7 +361,8 @@ static bool switch_parts(struct restore *restore, cx_err *err)
     int64_t ended_ns = 0;
     bool is_started = true; /* a service that fails to start has whole data all the same */
 
-    if (!restore_outage_begin(outage, is_one_file(restore) ? NULL : in_record(restore, "backups"),
+    if (!restore_images_keep(&restore->images, err) ||
+        !restore_outage_begin(outage, is_one_file(restore) ? NULL : in_record(restore, "backups"),
                               err))
         return false;
     for (size_t i = 0; i < restore->parts.count; i++) {
@@ -365,6 +374,8 @@ static bool switch_parts(struct restore *restore, cx_err *err)
             return restore_outage_fail(outage, i > 0 || part->job.has_changed, err);
         ended_ns = part->job.swapped_ns ?: ended_ns;
     }
+    if (!restore->images.has_switched && !restore_images_switch(&restore->images, err))
+        return restore_outage_fail(outage, true, err);
     json_object_set_new(outage->way_back.record, "ended_ns", json_integer(ended_ns ?: 1));
 
     cx_err failure;
@@ -435,6 +446,8 @@ static bool discard_copies(struct restore *restore, json_t *removed, cx_err *err
         if (restore->parts.items[i].job.place_count > 0 &&
             !restore_discard_old(restore->run, &restore->parts.items[i].job, removed, err))
             return false;
+    if (!restore_images_discard(&restore->images, removed, err))
+        return false;
     if (json_array_size(restore->databases) == 0 || restore->parts.items[0].backup.lost != NULL)
         return true;
     restore_way_back_list(restore->config, &ids);
@@ -489,6 +502,7 @@ static bool tell_result(struct restore *restore, cx_err *err)
     document = restore_tell_parts(&restore->parts);
     json_object_update(document, verdict);
     restore_tell_discarded(removed, document);
+    restore_images_tell(&restore->images, document);
     if (command != NULL && json_array_size(removed) == 0)
         json_object_set_new(document, "take_back", json_string(command));
     if (!cx_emit(run, document, err))
@@ -513,6 +527,7 @@ bool restore_in_place(cx_run *run, const cx_config *config, const restore_option
                               .parts = {run, config, .count = 0},
                               .databases = json_array(),
                               .databases_fd = -1,
+                              .images = {.outage = &restore.outage},
                               .outage = {run,
                                          {config, .claim_fd = -1},
                                          .may_stop = !option->services.no_services,
@@ -538,6 +553,8 @@ bool restore_in_place(cx_run *run, const cx_config *config, const restore_option
     restore_parts_add_to_scope(parts, restore.is_plain, &scope);
     if ((scope != NULL || !is_one_file(&restore)) &&
         !restore_outage_find(&restore.outage, scope, err))
+        return false;
+    if (!restore_images_look(&restore.images, parts, &restore.option, err))
         return false;
     return (run->dry_run ? try_parts(&restore, err)
                          : confirm_parts(&restore, err) && write_record(&restore, scope, err) &&

@@ -5,6 +5,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "images.h"
 #include "in_place.h"
 #include "restore/place/discard.h"
 #include "restore/services/database_steps.h"
@@ -28,6 +29,7 @@ struct take_back {
     restore_parts parts; /* that are restored again */
     cx_list previous;
     restore_outage outage;
+    restore_images images;
 };
 
 static void close_take_back(struct take_back *back)
@@ -39,6 +41,7 @@ static void close_take_back(struct take_back *back)
     cx_json_free(&back->databases);
     cx_json_free(&back->left_out);
     cx_json_free(&back->service);
+    cx_json_free(&back->images.plan);
 }
 
 static bool has_flag(const json_t *object, const char *key)
@@ -217,10 +220,13 @@ static bool confirm_plan(struct take_back *back, const json_t *names, cx_err *er
         cx_add_for_people(&plan, json_string_value(name));
         cx_buffer_add_text(&plan, ", as it was before that restore\n");
     }
+    if (!restore_outage_find(&back->outage, scope, err) ||
+        !restore_images_look_back(&back->images, &back->option, err))
+        return false;
+    restore_images_describe(&back->images, &plan);
     cx_buffer_addf(&plan, "Files written since: %zu. They are kept.\n",
                    json_object_size(back->changes.files));
-    return restore_outage_find(&back->outage, scope, err) &&
-           restore_outage_confirm(&back->outage, (const char *)plan.data, err);
+    return restore_outage_confirm(&back->outage, (const char *)plan.data, err);
 }
 
 /* ---- the switch */
@@ -287,6 +293,8 @@ static bool put_all_back(struct take_back *back, cx_err *err)
     for (size_t i = 0; i < withheld.count; i++)
         add_lack(back, withheld.items[i],
                  "another file has its name, and does not get its owner and mode");
+    if (!restore_images_switch(&back->images, err))
+        return false;
     if (json_array_size(back->databases) > 0 && !switch_service(back, RESTORE_START_DATABASES, err))
         return false;
     json_array_foreach (back->databases, at, database)
@@ -313,7 +321,7 @@ static bool switch_back(struct take_back *back, cx_err *err)
     json_array_foreach (back->databases, at, database)
         if (!cx_json_list_has(backups, cx_json_text_or_empty(database, "service")))
             json_array_append(backups, json_object_get(database, "service"));
-    if (!restore_outage_begin(outage, backups, err))
+    if (!restore_images_keep(&back->images, err) || !restore_outage_begin(outage, backups, err))
         return false;
     if (!look_again(back, err))
         return restore_outage_fail(outage, false, err);
@@ -324,7 +332,8 @@ static bool switch_back(struct take_back *back, cx_err *err)
         add_lack(back, "the service", failure.message);
     restore_discard_stages(&outage->way_back);
     return restore_outage_end(outage, err) &&
-           restore_way_back_remove(back->config, outage->way_back.id, err);
+           restore_way_back_remove(back->config, outage->way_back.id, err) &&
+           restore_images_discard(&back->images, NULL, err);
 }
 
 /* ---- the result */
@@ -387,6 +396,7 @@ bool restore_take_back(cx_run *run, const cx_config *config, const restore_optio
                              *option,
                              .databases = json_array(),
                              .left_out = json_array(),
+                             .images = {.outage = &back.outage},
                              .parts = {run, config, .count = 0},
                              .outage = {run,
                                         {config, .claim_fd = -1},
@@ -404,6 +414,7 @@ bool restore_take_back(cx_run *run, const cx_config *config, const restore_optio
         return false;
     document = make_result(&back, names);
     tell_written(&back, document);
+    restore_images_tell(&back.images, document);
     run->answer_no = !restore_outage_judge(&back.outage, NULL, true, document) ||
                      json_array_size(back.left_out) > 0;
     return cx_emit(run, document, err);
