@@ -124,7 +124,7 @@ def services_to_create($model; $containers):
 # Gives the containers that are to run: those that did, those that the project's check demands, and those that a deploy had removed.
 def to_start($containers; $is_up):
     . as $project | $containers | of_project($project)[] | .service as $service
-    | select((.is_running or is_spared($project) or IN($service; $project.dumped[]) | not)
+    | select((.is_running or is_spared($project) or ($project.is_whole and IN($service; $project.dumped[])) | not)
         and (any($project.before[]; .service == $service and .is_running)
             or ($is_up and (IN($service; $project.required[]) or (.restarts and (IN($service; $project.before[].service) | not))))));
 
