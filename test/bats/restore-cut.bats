@@ -84,7 +84,7 @@ find_users() {
         '3/cmdline:mariadb shop' 4/cgroup:0::/system.slice/passing.service '4/cmdline:mariadb shop' >processes
     jq -r -L "$CX_ROOT/libexec/lib/jq" --rawfile units units --rawfile processes processes 'include "restore_users";
         {paths: [], sqlite: [], databases: [], container_databases: [], units: []} + .
-        | find_users({$units, $processes, clues: "/opt/report\t/srv/data/app.db", containers: [], sockets: "", mariadb: "", held: [], services: [], own_pid: "1"})
+        | find_users({$units, $processes, clues: "/opt/report\t/srv/data/app.db", containers: [], sockets: "", mariadb: "\n", held: [], services: [], own_pid: "1"})
         | map(.unit + if .is_idle then "(idle)" else "" end) | sort | join(" ")' <<<"$1"
 }
 

@@ -71,7 +71,7 @@ def connections($facts; $question):
      | $question[if .owner | IN($facts.containers[].Id) then "container_databases" else "databases" end] as $databases | .cmdline[0] // ""
      | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))") | select(.database | is_among($databases))
      | if .address then "\(.address):\(.port)" else {$pid} end),
-    ($facts.mariadb | rows / "\t" | select(.[0] | is_among($question.databases))[1]
+    ($facts.mariadb | rows / "\t" | select(.[0] | values | is_among($question.databases))[1]
      | if contains(":") then . else {pid: ($facts.processes | to_entries[] | select(.value.comm | IN("mariadbd", "mysqld")).key)} end);
 
 def connected_owners($facts; $question):
