@@ -63,15 +63,31 @@ def read_facts($texts):
 
 # ---- who is connected
 
-def is_among($databases): any($databases[]; . == "") or IN($databases[]);
+def server_kind: if test("^post(gres|master)") then "postgresql" elif test("^(mariadb|mysql)") then "mariadb" else empty end;
+
+# Gives {kind, container} for each container that is a database's server.
+def container_servers($facts):
+    [$facts.processes[] | select(.comm | is_database_server) | {kind: (.comm | server_kind), owner}] | unique[]
+    | .owner as $id | {kind, container: ($facts.containers[] | select(.Id == $id))};
+
+# Gives {kind, names, container} for each server that may have the replaced databases. One on the host has no container.
+def replaced_servers($facts; $question):
+    ($question | select(.databases != []) | {names: .databases, kind: ([.units[] | server_kind] | if . == [] then "postgresql", "mariadb" else .[] end)}),
+    ($question | select(.container_databases != []) | ([.units[] | capture("^compose-project@(?<name>[^.]+)").name][0]) as $project
+     | container_servers($facts) | select(.container | project_of == $project) | .names = $question.container_databases);
+
+def is_replaced_whole($facts; $question; $kind; $id):
+    any(replaced_servers($facts; $question); .kind == $kind and .container.Id == $id and any(.names[]; . == ""));
 
 # Gives "ADDRESS:PORT" for each client by TCP, and {pid} for each process of a server that has a client by a socket.
 def connections($facts; $question):
     ($facts.processes | to_entries[] | .key as $pid | .value | select(.comm == "postgres")
-     | $question[if .owner | IN($facts.containers[].Id) then "container_databases" else "databases" end] as $databases | .cmdline[0] // ""
-     | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))") | select(.database | is_among($databases))
+     | (.owner | if IN($facts.containers[].Id) then . else null end) as $id | .cmdline[0] // ""
+     | capture(" (?<database>[^ ]+) (\\[local]|(?<address>[^ ]+)\\((?<port>[0-9]+)\\))")
+     | select((.database | IN($question[if $id then "container_databases" else "databases" end][])) or is_replaced_whole($facts; $question; "postgresql"; $id))
      | if .address then "\(.address):\(.port)" else {$pid} end),
-    ($facts.mariadb | rows / "\t" | select(.[0] | values | is_among($question.databases))[1]
+    (is_replaced_whole($facts; $question; "mariadb"; null) as $is_whole | $facts.mariadb | rows / "\t"
+     | select($is_whole or (.[0] | IN($question.databases[])))[1] | values
      | if contains(":") then . else {pid: ($facts.processes | to_entries[] | select(.value.comm | IN("mariadbd", "mysqld")).key)} end);
 
 def connected_owners($facts; $question):
@@ -118,26 +134,13 @@ def suspects($facts; $question):
     | map({owner: .[0].owner, words: ([.[] | (.texts[] | words_of($pattern)), $facts.clues[.places[], .files[]][]?] | unique),
            paths: [.[].texts[] | named_paths], php_drivers: [.[] | select(.is_php).texts[] | select(test("^/(lib[a-z0-9]+|mysqlnd)$"))]});
 
-def server_kind: if test("^post(gres|master)") then "postgresql" elif test("^(mariadb|mysql)") then "mariadb" else empty end;
-
-# Gives {kind, container} for each container that is a database's server.
-def container_servers($facts):
-    [$facts.processes[] | select(.comm | is_database_server) | {kind: (.comm | server_kind), owner}] | unique[]
-    | .owner as $id | {kind, container: ($facts.containers[] | select(.Id == $id))};
-
-# Gives {kind, names, container} for each server that may have the replaced databases. One on the host has no container.
-def replaced_servers($facts; $question):
-    ($question | select(.databases != []) | {names: .databases, kind: ([.units[] | server_kind] | if . == [] then "postgresql", "mariadb" else .[] end)}),
-    ($question | select(.container_databases != []) | ([.units[] | capture("^compose-project@(?<name>[^.]+)").name][0]) as $project
-     | container_servers($facts) | select(.container | project_of == $project) | .names = $question.container_databases);
-
 # A container whose project has a server of its own uses that one.
 def may_reach($facts; $server):
     def networks: .NetworkSettings.Networks // {} | keys - ["none"];
     . as $owner | [$facts.containers[] | select(.Id == $owner)] as [$client]
     | if $client and $server.container and ($client | networks | any(IN($server.container | networks[]))) then true
       elif $client and any(container_servers($facts); .kind == $server.kind and (.container | project_of | values) == ($client | project_of)) then false
-      else $server.container | . == null or any(.NetworkSettings.Ports[]?; . != null) or IN("host"; networks[]) end;
+      else $server.container | . == null or any(.NetworkSettings.Ports[]?; . != null) or any(networks[]; . == "host") end;
 
 def has_driver($words): any(.[]; test($words; "i"));
 
