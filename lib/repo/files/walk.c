@@ -609,7 +609,8 @@ bool cx_walk_add_companion(cx_walk *walk, const cx_walk_entry *database, const c
         return true;
     is_open = (fd >= 0 && fstat(fd, &info) == 0) || cx_fail_errno(err, "open %s", path);
     if (!is_open || !cx_tar_check_path(path, err)) {
-        cx_faults_add(&walk->faults, NULL, path, err);
+        /* The journal of an earlier backup would not fit this database. */
+        cx_faults_add_doubt(&walk->faults, NULL, path, err);
         return true;
     }
     if (!S_ISREG(info.st_mode))
