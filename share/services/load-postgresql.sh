@@ -4,8 +4,8 @@
 # gets no files. Exit status 75: the dump needs a search_path.
 #
 # Each database is loaded under a temporary name. When all are complete, one transaction gives them their names, and gives roles
-# the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections. If roles change,
-# cx_roles.old-TIME has what they were. Databases and roles that the dump does not have stay as they are.
+# the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections. If roles change
+# in a restore that can be taken back, cx_roles.old-TIME has what they were. Databases and roles that the dump does not have stay as they are.
 #
 # With CX_STEP it takes one of the steps of tools/restore/services/database_steps.h. The side name is closed, so that no backup saves it.
 set -eu
@@ -131,7 +131,7 @@ SQL
 # Programs that connect again at once would keep a database from being renamed, so it is closed first.
 switch_databases() {
     unused=$(list_unused | tr '\n' ' ')
-    if [ -z "$mode" ] && ! discards_own_copies && grep -q '^ALTER ROLE .* WITH ' "$scratch/late.sql"; then keep_roles; fi
+    if [ -z "$mode" ] && [ -n "${CX_SUFFIX-}${CX_KEPT-}" ] && grep -q '^ALTER ROLE .* WITH ' "$scratch/late.sql"; then keep_roles; fi
     sql "$work" >"$scratch/reopen.sql" <<SQL
 CREATE TABLE public.loaded (temporary name, name name);
 $(cat "$scratch/loaded.sql")

@@ -14,14 +14,19 @@
 fence_guard="" # the pid of the second session's client
 own_accounts="'mysql', 'debian-sys-maint', 'mariadb.sys', 'mysql.sys', 'mysql.session', 'mysql.infoschema'"
 
-# ask_holder STATEMENT: runs it in the first session, and sets `said` to its one row.
+# ask_holder STATEMENT: runs it in the first session, and sets `said` to its one row. If a container's client has ended, only more
+# input shows that.
 ask_holder() {
     local line
     said=""
     [[ -n ${holder[1]-} ]] && printf '%s\n' "$1;" "SELECT 'end';" >&"${holder[1]}" || return
-    while IFS= read -r line <&"${holder[0]}"; do
-        [[ $line != end ]] || return 0
-        said=$line
+    while [[ -n ${holder[0]-} ]]; do
+        if IFS= read -rt 5 line <&"${holder[0]}"; then
+            [[ $line != end ]] || return 0
+            said=$line
+        else
+            (($? > 128)) && echo >&"${holder[1]}" || return
+        fi
     done
     return 1
 }
@@ -46,7 +51,7 @@ find_fenced_users() {
         AND (User IN (SELECT User FROM grantees) OR EXISTS (SELECT 1 FROM grantees WHERE User IN ('', 'PUBLIC'))))"
 }
 
-# print_guard KIND USERS LOCK: the statements of the second session. Those between the lines DELIMITER reach the server together, so it
+# print_guard PRODUCT USERS LOCK: the statements of the second session. Those between the lines DELIMITER reach the server together, so it
 # runs them all, also if the client is killed. The last two are for an error among them. SLEEP is in the argument, or the server
 # would ask for the lock only once.
 print_guard() {
@@ -60,7 +65,7 @@ print_guard() {
         change_password="ALTER USER CURRENT_USER() IDENTIFIED WITH caching_sha2_password BY '$password'"
     fi
     cat <<SQL
-SET sql_log_bin = 0, sql_safe_updates = 0, sql_big_selects = 1, autocommit = 1 /*M! , max_statement_time = 0 */;
+SET sql_mode = '', sql_log_bin = 0, sql_safe_updates = 0, sql_big_selects = 1, autocommit = 1 /*M! , max_statement_time = 0 */;
 USE mysql;
 DO GET_LOCK('cx_fence', 86400);
 DELIMITER //
@@ -93,16 +98,16 @@ end_sessions() {
 }
 
 try_fence() {
-    local said input kind=mysql lock password="" roles='SELECT TO_USER AS member, FROM_USER AS role FROM mysql.role_edges'
+    local said input product=mysql lock password="" roles='SELECT TO_USER AS member, FROM_USER AS role FROM mysql.role_edges'
     lock=cx_$(od -An -N8 -tx1 /dev/urandom | tr -d ' ')
     coproc holder { run_sql --force --unbuffered 2>/dev/null; }
-    ask_holder "SET wait_timeout = 2000000, group_concat_max_len = 1000000; DO GET_LOCK('$lock', 0); SELECT VERSION()" || return
-    if [[ $said == *MariaDB* ]]; then kind=mariadb roles='SELECT User AS member, Role AS role FROM mysql.roles_mapping'; fi
+    ask_holder "SET sql_mode = '', wait_timeout = 2000000, group_concat_max_len = 1000000; DO GET_LOCK('$lock', 0); SELECT VERSION()" || return
+    if [[ $said == *MariaDB* ]]; then product=mariadb roles='SELECT User AS member, Role AS role FROM mysql.roles_mapping'; fi
     find_fenced_users "$roles" "$@" && ask_holder "SELECT FIND_IN_SET(HEX(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), @users) > 0, @users" || return
     [[ $said == [01]$'\t'* ]] || return
     if [[ $said == 1* ]]; then password=Cx-1$(od -An -N14 -tx1 /dev/urandom | tr -d ' '); fi
     input=${holder[1]}
-    { print_guard "$kind" "${said#*$'\t'}" "$lock" | run_sql --force --sigint-ignore; } &>/dev/null {input}>&- &
+    { print_guard "$product" "${said#*$'\t'}" "$lock" | run_sql --force --sigint-ignore; } &>/dev/null {input}>&- &
     fence_guard=$!
     until ask_holder "SELECT IS_USED_LOCK('$lock stands') IS NOT NULL" && [[ $said == 1 ]]; do
         [[ -n $said ]] && kill -0 "$fence_guard" 2>/dev/null || return

@@ -174,7 +174,7 @@ keep_first_rows() {
     mapfile -t names < <(run_sql <<<"SELECT DISTINCT table_schema FROM information_schema.tables
         WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')")
     ((${#names[@]})) || return 0
-    (umask 077 && save_replaced "${names[@]}" </dev/null >"$old/written-before-the-load.sql")
+    (umask 077 && save_replaced "${names[@]}" </dev/null >"$old/written-before-${old##*.old-}.sql")
 }
 
 # Starts the container, whose data directory is empty, and loads stdin.
@@ -249,7 +249,6 @@ undo_load() {
     switch_container stop
     [[ ! -d $live ]] || find "$live" -xdev -mindepth 1 -delete
     [[ -d $old ]] || return 0
-    rm -f "$old/written-before-the-load.sql"
     move_entries "$old" "$live"
     rmdir "$old"
     echo "The database of $service is as it was." >&2
@@ -340,7 +339,6 @@ put_directory_back() {
         sync "$1.back"
         echo "note: what the database of $service had until now is kept in $old" >&2
     fi
-    [[ ! -e $1/written-before-the-load.sql || -z $old ]] || mv "$1/written-before-the-load.sql" "$old/written-before-its-load.sql"
     move_entries "$1" "$live"
     rmdir "$1"
     rm "$1.back"

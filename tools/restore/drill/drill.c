@@ -210,17 +210,12 @@ static bool fail_ended(struct drill *drill, cx_err *err)
                    (const char *)text.data + text.size - size);
 }
 
-static bool wait_for_answer(struct drill *drill, const cx_config *scratch_config,
+static bool wait_for_answer(struct drill *drill, cx_api *api, const cx_api_node *node,
                             int64_t timeout_ms, json_t **answer, cx_err *err)
 {
-    CX_AUTO(cx_api_close) cx_api *api = NULL;
-    CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
     int64_t deadline_ms = cx_now_ms() + timeout_ms;
 
-    if (!cx_api_open(scratch_config, &api, err))
-        return false;
-    cx_api_nodes_add(&nodes, scratch_config->node_id, scratch_config->api_addr, "");
-    while (!cx_api_call(api, &nodes.items[0], "GET", "/api/v1/node", NULL, 2000, answer, err)) {
+    while (!cx_api_call(api, node, "GET", "/api/v1/node", NULL, 2000, answer, err)) {
         if (waitpid(drill->pid, NULL, WNOHANG) == drill->pid)
             return fail_ended(drill, err);
         if (cx_now_ms() >= deadline_ms)
@@ -233,18 +228,12 @@ static bool wait_for_answer(struct drill *drill, const cx_config *scratch_config
 
 /* Checks that no acknowledged message is missing: each message that the restored counters
  * include is still stored, or was deleted after its time. */
-static bool check_messages(const cx_config *scratch_config, cx_err *err)
+static bool check_messages(cx_api *api, const cx_api_node *node, cx_err *err)
 {
-    CX_AUTO(cx_api_close) cx_api *api = NULL;
-    CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
     CX_AUTO(cx_json_free) json_t *stats = NULL;
     const json_t *lost;
 
-    if (!cx_api_open(scratch_config, &api, err))
-        return false;
-    cx_api_nodes_add(&nodes, scratch_config->node_id, scratch_config->api_addr, "");
-    if (!cx_api_call(api, &nodes.items[0], "GET", "/api/v1/messages/stats", NULL, STATS_MS, &stats,
-                     err))
+    if (!cx_api_call(api, node, "GET", "/api/v1/messages/stats", NULL, STATS_MS, &stats, err))
         return false;
     lost = json_object_get(stats, "lost");
     if (!json_is_integer(lost))
@@ -318,19 +307,15 @@ static bool can_verify(const json_t *service)
            drill_can_run_as(cx_json_text_or_empty(service, "user"));
 }
 
-static void load_dumps(struct drill *drill, const cx_run *run, const restore_backup *backup,
-                       const json_t *service)
+static void load_dumps(struct drill *drill, drill_dump dump, const restore_backup *backup)
 {
     for (size_t i = 0; i < backup->index.count && !cx_interrupted(); i++) {
         const cx_content_entry *entry = &backup->index.entries[i];
-        const drill_dump dump = {service,     backup->manifest->node_id,
-                                 entry->path, drill->scratch,
-                                 drill->data, restore_step_ms(run, VERIFY_TIMEOUT_MS),
-                                 run};
         cx_err err = {0};
 
         if (strcmp(entry->component, cx_manifest_streams) != 0)
             continue;
+        dump.name = entry->path;
         switch (drill_load(&dump, &drill->summary, &err)) {
         case DRILL_LOADED:
             json_array_append_new(drill->loaded, cx_json_text(dump.name));
@@ -341,7 +326,7 @@ static void load_dumps(struct drill *drill, const cx_run *run, const restore_bac
             note_step(drill, "load", false, &err);
             break;
         case DRILL_NOT_TRIED:
-            cx_remark(run, "%s was not loaded: %s", dump.name, err.message);
+            cx_remark(dump.run, "%s was not loaded: %s", dump.name, err.message);
             json_array_append_new(drill->not_loaded,
                                   json_pack("{s:o, s:b, s:o}", "stream", cx_json_text(dump.name),
                                             "needs_root", err.code == CX_PERMISSION, "reason",
@@ -379,19 +364,23 @@ static void run_node(struct drill *drill, const cx_run *run, const cx_manifest *
 {
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_config_free) cx_config *scratch_config = NULL;
+    CX_AUTO(cx_api_close) cx_api *api = NULL;
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
     cx_err err = {0};
     bool started = write_config(drill, manifest, &path, &err) && make_home(drill, manifest, &err) &&
                    cx_config_load(path, false, &scratch_config, &err) &&
-                   spawn_node(drill, path, &err);
+                   spawn_node(drill, path, &err) && cx_api_open(scratch_config, &api, &err);
 
-    if (!note_step(drill, "start", started, &err) ||
-        !note_step(drill, "answer",
-                   wait_for_answer(drill, scratch_config, cx_timeout_for(run, START_TIMEOUT_MS),
+    if (!note_step(drill, "start", started, &err))
+        return;
+    cx_api_nodes_add(&nodes, scratch_config->node_id, scratch_config->api_addr, "");
+    if (!note_step(drill, "answer",
+                   wait_for_answer(drill, api, nodes.items, cx_timeout_for(run, START_TIMEOUT_MS),
                                    answer, &err),
                    &err))
         return;
     *answered_ms = cx_now_ms();
-    note_step(drill, "messages", check_messages(scratch_config, &err), &err);
+    note_step(drill, "messages", check_messages(api, nodes.items, &err), &err);
 }
 
 static bool make_scratch(struct drill *drill, bool is_shared, cx_err *err)
@@ -469,6 +458,15 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
 
     if (!make_scratch(&drill, verifies && geteuid() == 0, err))
         return false;
+
+    const drill_dump restored = {run,
+                                 service,
+                                 backup.manifest->node_id,
+                                 NULL,
+                                 drill.scratch,
+                                 drill.data,
+                                 restore_step_ms(run, VERIFY_TIMEOUT_MS)};
+
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
     if (note_step(
@@ -477,14 +475,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
                 (option->no_named_files ||
                  drill_check_named_files(run, config, &backup, service, drill.data, &failure)),
             &failure))
-        load_dumps(&drill, run, &backup, service);
+        load_dumps(&drill, restored, &backup);
     if (drill.ok && verifies && !has_everything(&drill, &backup))
         cx_remark(run, "backup.verify has not run, since it needs all files: --max-files 0 and "
                        "--scratch DIR let a drill restore more");
     else if (drill.ok && verifies)
-        note_step(&drill, "verify",
-                  drill_verify(config, &backup, service, drill.scratch, drill.data,
-                               restore_step_ms(run, VERIFY_TIMEOUT_MS), &drill.summary, &failure),
+        note_step(&drill, "verify", drill_verify(&restored, &backup, &drill.summary, &failure),
                   &failure);
     else if (drill.ok && !option->no_start && json_array_size(drill.loaded) == 0)
         run_node(&drill, run, backup.manifest, &answer, &answered_ms);
@@ -494,14 +490,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         answered_ms = cx_now_ms();
     stop_node(&drill);
     document = json_pack(
-        "{s:b, s:s, s:o, s:o, s:o, s:O, s:I, s:I}", "ok", drill.ok, "id", backup.manifest->id,
-        "created_at", cx_json_time(backup.manifest->created_ms), "rpo_seconds",
+        "{s:b, s:s, s:o, s:o, s:o, s:O, s:I, s:I, s:O, s:O, s:O*}", "ok", drill.ok, "id",
+        backup.manifest->id, "created_at", cx_json_time(backup.manifest->created_ms), "rpo_seconds",
         cx_json_figure(rpo_ms < 0 ? 0 : (double)rpo_ms / 1000), "rto_seconds",
         cx_json_figure((double)(answered_ms - run->started_ms) / 1000), "steps", drill.steps,
-        "files", (json_int_t)backup.manifest->files, "bytes", (json_int_t)backup.manifest->bytes);
-    json_object_set(document, "loaded", drill.loaded);
-    json_object_set(document, "not_loaded", drill.not_loaded);
-    json_object_set(document, "share", drill.share);
+        "files", (json_int_t)backup.manifest->files, "bytes", (json_int_t)backup.manifest->bytes,
+        "loaded", drill.loaded, "not_loaded", drill.not_loaded, "share", drill.share);
     add_figures(document, answer);
     restore_tell_lost(run, &backup, document);
     drill_note_damage(run, config, &backup);

@@ -17,21 +17,21 @@ CX_MUST_CHECK bool drill_open_scratch(const char *scratch, const cx_user *user, 
  * a key and certificate from a CA that exists only for this. The user gets nothing else of the backup. */
 CX_MUST_CHECK bool drill_make_home(const char *scratch, const char *data,
                                    const cx_manifest *manifest, const cx_user *user, cx_err *err);
+
+typedef struct drill_dump {
+    const cx_run *run;
+    const json_t *service; /* this host's description; NULL: none */
+    const char *node_id;
+    const char *name; /* of the stream, and of its file in `data`; NULL for `verify` */
+    const char *scratch, *data;
+    int64_t timeout_ms;
+} drill_dump;
+
 /* Runs backup.verify of this host's description in `data`, which is in `scratch`. For root, `data` keeps only what the
  * description names, and goes to the user who runs the command. That user's other processes can't reach it.
  * If err quotes the command's output, *summary (the caller's) is the failure without it. */
-CX_MUST_CHECK bool drill_verify(const cx_config *config, const restore_backup *backup,
-                                const json_t *service, const char *scratch, const char *data,
-                                int64_t timeout_ms, char **summary, cx_err *err);
-
-typedef struct drill_dump {
-    const json_t *service; /* this host's description; NULL: none */
-    const char *node_id;
-    const char *name; /* of the stream, and of its file in `data` */
-    const char *scratch, *data;
-    int64_t timeout_ms;
-    const cx_run *run;
-} drill_dump;
+CX_MUST_CHECK bool drill_verify(const drill_dump *restored, const restore_backup *backup,
+                                char **summary, cx_err *err);
 
 typedef enum drill_outcome { DRILL_LOADED, DRILL_FAILED, DRILL_NOT_TRIED } drill_outcome;
 

@@ -211,10 +211,8 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
     /* A lack of room is no fault of the dump. */
     if (err->code == CX_TOO_LARGE || call.status == STATUS_CANNOT_TRY)
         return DRILL_NOT_TRIED;
-    if (call.status != 0) {
-        err->code = CX_CORRUPT;
+    if (call.status != 0)
         *summary = cx_format("%s: exit status %d", dump->name, call.status);
-    }
     return DRILL_FAILED;
 }
 

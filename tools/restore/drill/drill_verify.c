@@ -6,12 +6,9 @@
 #include <unistd.h>
 
 #include "base/io.h"
-#include "base/proc.h"
 #include "drill.h"
 #include "restore/host/apart.h"
 #include "service/service_command.h"
-
-enum { OUTPUT_MAX = 16 * 1024 };
 
 /* Whether the description names the path, a directory above it, or something in it. */
 static bool is_described(const json_t *backup, const char *path, bool is_folder)
@@ -107,37 +104,25 @@ static json_t *choose_command(const json_t *backup)
     return words;
 }
 
-bool drill_verify(const cx_config *config, const restore_backup *backup, const json_t *service,
-                  const char *scratch, const char *data, int64_t timeout_ms, char **summary,
+bool drill_verify(const drill_dump *restored, const restore_backup *backup, char **summary,
                   cx_err *err)
 {
-    const json_t *described = json_object_get(service, "backup");
+    const json_t *service = restored->service, *described = json_object_get(service, "backup");
     CX_AUTO(cx_json_free) json_t *words = choose_command(described);
-    CX_AUTO(cx_list_free) cx_list argv = {0};
-    CX_AUTO(cx_list_free) cx_list env = {0};
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(restore_call_free)
+    restore_call call = {.spec = {.folder = restored->data, .timeout_ms = restored->timeout_ms}};
     CX_AUTO(cx_user_free) cx_user user = {0};
 
-    cx_list_take(&env, cx_format("CX_RESTORED=%s", data));
-    cx_list_take(&env, cx_format("PWD=%s", data));
-    if (!choose_user(backup, service, &user, err) ||
-        !cx_service_command_as(service, words, config->node_id, &user, &argv, &env, err) ||
-        (user.uid != geteuid() && !let_user_in(scratch, data, described, &user, err)) ||
-        !cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                     .env = (const char *const *)env.items,
-                                     .folder = data,
-                                     .timeout_ms = timeout_ms,
-                                     .output_max = OUTPUT_MAX},
-                     &result, err))
-        return false;
-    if (result.timed_out)
-        return cx_fail(err, CX_TIMEOUT, "timed out after %lld s", (long long)timeout_ms / 1000);
-
-    const cx_buffer *said = result.errors.size > 0 ? &result.errors : &result.output;
-
-    if (result.status == 0)
+    cx_list_take(&call.env, cx_format("CX_RESTORED=%s", restored->data));
+    cx_list_take(&call.env, cx_format("PWD=%s", restored->data));
+    if (choose_user(backup, service, &user, err) &&
+        cx_service_command_as(service, words, restored->node_id, &user, &call.argv, &call.env,
+                              err) &&
+        (user.uid == geteuid() ||
+         let_user_in(restored->scratch, restored->data, described, &user, err)) &&
+        restore_call_run(restored->run, &call, err))
         return true;
-    *summary = cx_format("exit status %d", result.status);
-    return cx_fail(err, CX_CORRUPT, "%s: %.300s", *summary,
-                   said->size > 0 ? (const char *)said->data : "it says nothing");
+    if (call.status != 0)
+        *summary = cx_format("exit status %d", call.status);
+    return false;
 }

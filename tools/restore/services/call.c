@@ -48,7 +48,9 @@ bool restore_call_run(const cx_run *run, restore_call *call, cx_err *err)
                        (long long)spec.timeout_ms / 1000);
     return (call->status = result.status) == 0 ||
            cx_fail(err, CX_UNAVAILABLE, "exit status %d: %s", result.status,
-                   restore_last_words(&result.errors));
+                   restore_last_words(result.errors.size > 0 || call->output.size == 1
+                                          ? &result.errors
+                                          : &call->output));
 }
 
 bool restore_call_words(const cx_run *run, const char *command, const char *const *words,
