@@ -30,7 +30,7 @@ END
         printf "[Service]\nUser=shop\nExecStart=sh -c \"sleep infinity | psql postgres\"\n" >other.service
         cd /; runuser -u postgres -- psql -q -c "CREATE ROLE shop LOGIN" -c "CREATE DATABASE shop OWNER shop"
         runuser -u shop -- psql -q -c "CREATE TABLE products AS SELECT unnest(ARRAY[\$\$hat\$\$, \$\$sock\$\$]) AS name"
-        for unit in shop.socket shop.service worker.service; do printf "[Install]\nWantedBy=multi-user.target\n" >>$unit; done
+        for unit in shop.socket shop.service worker.service; do printf "[Install]\nWantedBy=multi-user.target\n" >>/etc/systemd/system/$unit; done
         systemctl enable --quiet --now shop.socket shop worker; systemctl start other'
 }
 
@@ -337,8 +337,18 @@ kill_after_database() {
     assert_equal "$(on node-1 docker inspect --format '{{.State.StartedAt}}' shop-db-1 wiki)" "$started"
 }
 
+# The disk has no libpam-systemd, which would name this directory.
+start_viewer() {
+    on node-1 install -D -m 644 /dev/stdin /etc/systemd/system/user@.service.d/run.conf <<<$'[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i'
+    on node-1 bash -ec 'install -D /dev/null /var/lib/systemd/linger/ops; systemctl daemon-reload; systemctl start user@1000'
+    as_user node-1 'mkdir -p .config/systemd/user; cat >.config/systemd/user/viewer.service
+        XDG_RUNTIME_DIR=/run/user/1000 systemctl --user enable --now viewer' \
+        <<<$'[Service]\nWorkingDirectory=/srv/shop\nExecStart=sleep infinity\n[Install]\nWantedBy=default.target'
+}
+
 list_users() {
-    on node-1 sh -c 'systemctl is-active shop.socket shop worker compose-project@shop; systemctl --user --machine ops@ is-active viewer
+    on node-1 sh -c 'systemctl is-active shop.socket shop worker compose-project@shop
+        runuser -u ops -- env XDG_RUNTIME_DIR=/run/user/1000 systemctl --user is-active viewer
         docker inspect --format "{{.State.Status}}/{{.HostConfig.RestartPolicy.Name}}" gallery' | xargs
 }
 
@@ -350,9 +360,7 @@ has_paged() {
     local before saved running
     before=$(describe_shop)
     on node-1 docker run --detach --name gallery --restart always --network none -v /srv/shop:/shop -v /home/ops/site:/site shop/front sleep 1d
-    as_user node-1 'install -D /dev/stdin .config/systemd/user/viewer.service; sudo loginctl enable-linger ops' \
-        <<<$'[Service]\nWorkingDirectory=/srv/shop\nExecStart=sleep infinity\n[Install]\nWantedBy=default.target'
-    wait_until 60 on node-1 systemctl --user --machine ops@ enable --now viewer
+    start_viewer
     as_user node-1 'sudo caxton backup now' >&2
     saved=$(date -u +%FT%T.%3NZ)
     running=$(list_users)

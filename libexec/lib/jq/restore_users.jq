@@ -250,7 +250,8 @@ def find_users($texts):
 
 # ---- commands
 
-def manager: if .container then [.engine] elif .user then ["systemctl", "--user", "--machine=\(.user)@"] else ["systemctl"] end;
+# Gives the first words for call_manager.
+def manager: if .container then ["root", .engine] elif .user then [.user, "systemctl", "--user"] else ["root", "systemctl"] end;
 def commands($verb): group_by(manager)[] | (.[0] | manager) + [$verb, "--"] + map(.unit // .container);
 def state_command: manager + if .container then ["container", "inspect", "--format={{.State.Status}}", .container] else ["is-active", "--", .unit] end;
 
