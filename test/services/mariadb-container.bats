@@ -8,7 +8,7 @@ setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true HERE=$BATS_FILE_TMPDIR PATH=$BATS_FILE_TMPDIR/bin:$PATH:/usr/sbin
     need mariadbd
     has_right mount || skip "needs namespaces"
-    cd "$HERE"
+    cd "$HERE" || return
     mkdir bin data backups
     mariadb-install-db --no-defaults --datadir="$HERE/image" --innodb-log-file-size=8M --debug-no-sync --skip-test-db --force \
         --auth-root-authentication-method=normal >&2
@@ -49,7 +49,7 @@ teardown_file() {
 }
 
 setup() {
-    cd "$HERE"
+    cd "$HERE" || return
 }
 
 sql() {

@@ -134,13 +134,14 @@ static bool enter_sandbox(const cx_list *sandbox, const cx_user *user, const cx_
 /* Tries all that comes before the command: a host may forbid namespaces or a change of user, which is no fault of the dump. */
 static bool try_sandbox(const cx_run *run, const cx_list *entry, const cx_user *user, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(restore_call_free)
+    restore_call call = {.spec.timeout_ms = PROBE_MS, .omits_status = true};
 
-    add_words(&argv, (const char *const *)entry->items);
+    add_words(&call.argv, (const char *const *)entry->items);
     if (user->uid != geteuid())
-        cx_become_user_by_command(user, &argv);
-    cx_list_add(&argv, "/bin/true");
-    return restore_call_words(run, NULL, (const char *const *)argv.items, false, PROBE_MS, err);
+        cx_become_user_by_command(user, &call.argv);
+    cx_list_add(&call.argv, "/bin/true");
+    return restore_call_run(run, &call, err);
 }
 
 /* ---- one dump */

@@ -46,11 +46,12 @@ bool restore_call_run(const cx_run *run, restore_call *call, cx_err *err)
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "timed out after %lld s",
                        (long long)spec.timeout_ms / 1000);
-    return (call->status = result.status) == 0 ||
-           cx_fail(err, CX_UNAVAILABLE, "exit status %d: %s", result.status,
-                   restore_last_words(result.errors.size > 0 || call->output.size == 1
-                                          ? &result.errors
-                                          : &call->output));
+    if ((call->status = result.status) == 0)
+        return true;
+    cx_fail(err, CX_UNAVAILABLE, "%s",
+            restore_last_words(result.errors.size > 0 || call->output.size == 1 ? &result.errors
+                                                                                : &call->output));
+    return !call->omits_status && cx_wrap(err, "exit status %d", result.status);
 }
 
 bool restore_call_words(const cx_run *run, const char *command, const char *const *words,

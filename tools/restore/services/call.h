@@ -9,6 +9,7 @@ typedef struct restore_call {
     cx_proc_spec spec;    /* without those two. Unless it has `take`, stdout goes to `output` */
     cx_progress progress; /* if it was started, it follows the input */
     cx_buffer output;     /* ends with a line end */
+    bool omits_status;    /* in the error: its own words say all */
     int status;           /* 0 also if it has not run to its end */
 } restore_call;
 

@@ -8,7 +8,7 @@
  *   discard   removes that copy
  *
  * CX_DATABASE and CX_SERVER name the database. What switch and back replace is kept, and CX_SUFFIX may give the time in its name.
- * A load of a whole dump has no CX_STEP, but CX_SUFFIX. The last three steps then get an empty CX_DATABASE, and mean all that it has
+ * A load of a whole dump has no CX_STEP, but CX_SUFFIX and CX_KEPT. The last three steps then get an empty CX_DATABASE, and mean all that it has
  * replaced. With CX_SUFFIX a loader removes no copy, and CX_DISCARD_OLD only lets it go on if it can't make one. */
 #pragma once
 

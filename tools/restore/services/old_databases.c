@@ -54,7 +54,8 @@ static bool ask(const struct survey *survey, const json_t *service, json_t *stre
     const int64_t limit_ms = strcmp(verb, "list") == 0 ? LIST_MS : DISCARD_MS;
     CX_AUTO(restore_call_free)
     restore_call call = {
-        .spec = {.folder = "/", .timeout_ms = restore_step_ms(survey->run, limit_ms)}};
+        .spec = {.folder = "/", .timeout_ms = restore_step_ms(survey->run, limit_ms)},
+        .omits_status = true};
 
     cx_list_take(&call.env, cx_format("CX_ONLY=%s", only));
     json_object_set_new(asking, "load", make_command(stream, verb));

@@ -70,7 +70,7 @@ static bool pick_database(const cx_run *run, const restore_job *job, const json_
 {
     CX_AUTO(cx_free) char *program = cx_share_path("services/pick-database");
     CX_AUTO(cx_json_free) json_t *picking = json_copy((json_t *)(uintptr_t)stream);
-    CX_AUTO(restore_call_free) restore_call call = {0};
+    CX_AUTO(restore_call_free) restore_call call = {.omits_status = true};
     CX_AUTO(cx_fd_close) int dump_fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), part_fd = -1;
 
     if (dump_fd < 0 || unlink(path) < 0 ||

@@ -236,6 +236,7 @@ static bool run_load(struct load *load, cx_err *err)
     cx_list_take(&call.env, cx_format("CX_STREAM=%s", load->name));
     cx_list_add(&call.env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
     cx_list_add(&call.env, restore_is_copy(&job->database) ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
+    cx_list_take(&call.env, cx_format("CX_KEPT=%s", cx_json_text_or_empty(noted, "suffix")));
     cx_list_take(&call.env, cx_format("CX_SUFFIX=%s", restore_suffix_for(noted)));
     cx_list_add(&call.env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
                                                                           : "CX_DISCARD_OLD");
