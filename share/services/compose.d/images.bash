@@ -4,7 +4,7 @@
 # the container. The note PROJECT.held.json has {version, held: [{service, name, id, later}]}. Whenever cx makes a container of that
 # service, it gets the image `id`. That ends when the name no longer stands for `later`, or when a deploy has replaced the container.
 # shellcheck shell=bash
-# shellcheck disable=SC2154,SC2016 # compose declares the variables; query takes jq
+# shellcheck disable=SC2154,SC2034,SC2016 # compose shares the variables; query takes jq
 
 image_notes=/var/lib/cx-images
 
