@@ -151,8 +151,9 @@ END
 @test "undo-images: a restore that is killed while the tag is lent ends with the same command" {
     local other
     other=$(describe_other)
-    on node-1 install /dev/stdin /usr/local/bin/docker <<<$'#!/bin/sh
-        case "$*" in *" up --pull"*) rm "$0"; exec systemctl kill --signal KILL cut-undo ;; esac; exec /usr/bin/docker "$@"'
+    on node-1 install -D /dev/stdin /root/.docker/cli-plugins/docker-compose <<<$'#!/bin/sh
+        case "$*" in *" up --pull"*) rm "$0"; exec systemctl kill --signal KILL cut-undo ;; esac
+        exec /usr/libexec/docker/cli-plugins/docker-compose "$@"'
     run ! on node-1 systemd-run --wait --collect --unit cut-undo caxton restore --path /opt/shop --database shop --exact --at "$NOON"
     undo --discard-old
     assert_equal "$(describe_shop)" "1 id,address"
