@@ -108,7 +108,7 @@ def connected_owners($facts; $question):
 def runs_php: (.comm | startswith("php-fpm")) or any(.files[]; . == "/libphp");
 
 # The words that show a client or a driver of each kind of database. A variable such as DB_NAME fits any server.
-def drivers: {postgresql: "postgres|psql|psycopg|pgsql|libpq|pgdatabase|pg_restore", mariadb: "maria|mysql", sqlite: "sqlite"};
+def drivers: {postgresql: "postgres|pg?sql|psycopg|libpq|pgdatabase|pg_restore", mariadb: "maria|mysql", sqlite: "sqlite"};
 def any_driver: "database|db_?name";
 
 def quote_pattern: gsub("(?<sign>[^A-Za-z0-9_/[:^ascii:]])"; "\\" + .sign);
