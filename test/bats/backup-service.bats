@@ -114,7 +114,7 @@ has_no_guard() {
     local look='["/bin/sh", "-c", "cat >/dev/null; echo MARK >/dev/tty; echo ran"]' session
     echo "{user: nobody, backup: {paths: [$PWD/src], before: $look, after: $look, after_restore: $look,
         streams: {dump: {save: $look, load: $look}}}}" >etc/services/shop.yaml
-    run -0 script -qec 'cx-backup create --service shop && cx-restore run --service shop' /dev/null </dev/null
+    run -0 script -qec 'cx-backup create --service shop && cx-restore run --yes --service shop' /dev/null </dev/null
     refute_output --partial MARK
 
     echo "{user: nobody, backup: {streams: {dump: {save: [/bin/sh, -c, 'sleep 600.$$; true']}}}}" >etc/services/shop.yaml
@@ -131,7 +131,7 @@ has_no_guard() {
         load: $(shell 'head -c 1000; until grep -q " 25%" screen; do sleep 0.1; done; cat; echo "note: loaded" >&2')}}"
     cx-backup create --service shop
 
-    timeout 60 script -qfec 'cx-restore run --service shop' screen </dev/null
+    timeout 60 script -qfec 'cx-restore run --yes --service shop' screen </dev/null
 
     grep -aP 'loading the dump \[#+-+\]  25%  1.0k/4.0k.*\r\x1b\[K[^\r]*loaded' screen
 }

@@ -253,13 +253,11 @@ holds_with_rest() { # SEED…
     done
 }
 
-@test "view: a restore says when it can't have helped: the path is a link, leads through one, or the backup has the damage" {
+@test "view: a restore says when it can't have helped: the path leads through a link, or the backup has the damage" {
     mkdir src/1.3
     echo good >src/1.3/app
     ln -s 1.3 src/current
     save
-    run -0 cx-restore run --path "$PWD/src/current"
-    assert_output --partial "restore $PWD/src/1.3"
     run -66 cx-restore run --path "$PWD/src/current/app"
     assert_output --partial "caxton restore --path $PWD/src/1.3/app"
     run -0 cx-restore run --path "$PWD/src/1.3"

@@ -347,7 +347,7 @@ YAML
         assert_error permission
         [[ ! -e etc/services && ! -e load && ! -e src ]]
     fi
-    run -0 --separate-stderr bring --service shop --trusted-key etc/backup/sign.pub
+    run -0 --separate-stderr bring --service shop --trusted-key etc/backup/sign.pub --yes
 
     validate_schema cx-restore-run
     assert_json '[.loaded, [.left_out[] | .kind, .name]]' '[["shop.dump"],["stream","notes"]]'
