@@ -16,6 +16,7 @@ with_ca_key() {
     at_ca "$@"
 }
 
+option[data_only]=false
 parse_options "$@"
 export recovering=$LOST/recovering old_host=$LOST/old kit_dir=$LOST backup_identity=$LOST/identity.txt
 export host_config=$CX_CONFIG backup_cluster=local recover_line="sudo caxton recover"

@@ -133,7 +133,7 @@ served_megabytes() {
     done
 }
 
-@test "a backup after the cut saves no stage, and is not taken in place of the one that was begun" {
+@test "a backup after the cut saves no stage, and the next restore names the backup that was begun" {
     local id
     start_s3_mock
     mkdir src/photos
@@ -146,9 +146,8 @@ served_megabytes() {
     run -0 cx-backup ls --repo "$repo"
     refute_output --partial video
 
-    run --separate-stderr bring --path "$PWD/src/photos"
-    assert_error usage
-    assert_regex "$stderr" "add $id"
+    run -0 --separate-stderr bring --path "$PWD/src/photos"
+    assert_regex "$stderr" "a restore of backup $id was cut off here"
     bring --path "$PWD/src/photos" "$id"
     [[ -s src/photos/video ]]
 }

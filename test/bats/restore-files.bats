@@ -48,7 +48,7 @@ state() {
     assert_equal "$(cat "srv$W"/src/{a,b,new})" $'saved\nsaved\nlive'
     assert_equal "$(find "$previous" -type f -exec cat {} +)" live
 
-    bring --target srv --path "$W/src/a" --discard-old
+    bring --target srv --discard-old
     assert_equal "$(state srv/shop)" "$before"
     [[ -e srv$W/src/new && ! -e $previous && -z $(find . -name '*cx-restore*') ]]
 }
@@ -315,7 +315,7 @@ rights() {
     run -0 cx-restore old --discard --dry-run
     run -0 cx-restore old
     validate_schema cx-restore-old
-    assert_json '[.copies[].of, .bytes >= 100000]' "[\"$W/src\",true]"
+    assert_json '[.copies[].of, .bytes >= 100000]' "[\"$W/src/a\",true]"
     run -0 cx-restore old --discard
     assert_json .discarded 1
     assert_equal "$(ls -A src)" a

@@ -216,7 +216,7 @@ team/services/db.yaml:4:resume"
     follow
     cx-backup create --quiet --service shop
     rm src/a
-    run -0 cx-restore run --quiet --service shop
+    run -0 cx-restore run --quiet --service shop --yes
     assert_json .left_out '[]'
     assert_equal "$(cat src/a loaded)" $'first\nsesame-of-the-shop\nsesame-of-the-shop'
     make_certificates
@@ -230,7 +230,7 @@ team/services/db.yaml:4:resume"
 
     # A host without the settings gets all that the description needs.
     rm -r data-settings loaded
-    cx-restore run --quiet --service shop --repo "$repo" --trusted-key etc/backup/sign.pub
+    cx-restore run --quiet --service shop --yes --repo "$repo" --trusted-key etc/backup/sign.pub
     assert_equal "$(cat loaded)" $'sesame-of-the-shop\nsesame-of-the-shop'
     [[ -e etc/services/shop.yaml && $(stat -c %a etc/secrets/shop) == 600 && ! -e data-settings ]]
 }
@@ -295,7 +295,7 @@ team/services/db.yaml:4:resume"
     cx-backup create --quiet --service shop
     cx-backup status --quiet
     cx-backup prune --quiet
-    cx-restore run --quiet --service shop --target out
+    cx-restore run --quiet --service shop --yes --target out
     make_certificates
     cx-restore drill --quiet --name shop
 
@@ -340,7 +340,7 @@ team/services/db.yaml:4:resume"
     install -o nobody /dev/null loaded
     cx-config apply --quiet team
     cx-backup create --quiet --service shop
-    cx-restore run --quiet --service shop
+    cx-restore run --quiet --service shop --yes
     assert_equal "$(cat loaded)" $'sesame-of-the-shop\nrefused\nsesame-of-the-shop'
 
     # The copy in the node's backup is a directory that apply takes.

@@ -298,6 +298,7 @@ cut_restore() {
     gcc -shared -fPIC -o "$MACHINES/node-1/run-crash.so" "$CX_ROOT/test/crash.c"
     on node-1 sh -c 'printf "\001" >/run/plan; truncate -s 32 /run/plan; chmod 666 /run/plan'
     run ! as_user node-1 "sudo env LD_PRELOAD=/run-crash.so CX_CRASH=/run/plan CX_CRASH_CALLS='linkat ' caxton restore $1"
+    assert_output --partial stopping
 }
 
 kill_after_database() {
@@ -366,7 +367,7 @@ has_paged() {
     running=$(list_users)
     deploy_shop
     as_user node-1 'echo deployed >site/index.html'
-    cut_restore "--path /srv/shop --database shop --exact --at $saved"
+    cut_restore "--path /srv/shop --database shop --service postgresql --exact --at $saved"
     cut_restore "--path /home/ops/site --exact --at $saved"
     power_off node-1
     power_on node-1

@@ -237,7 +237,7 @@ END
     run -0 cx-backup verify --repo "$repo" --name shop --identity "$identity"
     echo two >"$shop/file"
     # The commands run around the exchange.
-    run -0 restore --service shop --stop-command "cp '$shop/file' '$BATS_TEST_TMPDIR/stopped'" \
+    run -0 restore --service shop --yes --stop-command "cp '$shop/file' '$BATS_TEST_TMPDIR/stopped'" \
         --start-command "cp '$shop/file' '$BATS_TEST_TMPDIR/started'"
     validate_schema cx-restore-run
     assert_json '[.started, .loaded]' '[true,["shop.dump"]]'
@@ -301,8 +301,7 @@ END
     assert_equal "$(<"$theirs/app/settings")" theirs
     # So does a folder above.
     echo changed >"$theirs/app/data/file"
-    run -0 restore --service shop --stop-command "mv $theirs/app $theirs/moved; ln -s $victim $theirs/app"
-    assert_json '.places[0].path' "$theirs/app/data"
+    run -74 restore --service shop --stop-command "mv $theirs/app $theirs/moved; ln -s $victim $theirs/app"
     assert_equal "$(<"$theirs/moved/data/file")" theirs
     # The link is there from the start; also behind a link of root's.
     run --separate-stderr restore --service shop
