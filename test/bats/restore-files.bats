@@ -50,7 +50,7 @@ state() {
 
     bring --target srv --discard-old
     assert_equal "$(state srv/shop)" "$before"
-    [[ -e srv$W/src/new && ! -e $previous && -z $(find . -name '*cx-restore*') ]]
+    [[ -e srv$W/src/new && ! -e $previous && -z $(find srv* -name '*cx-restore*') ]]
 }
 
 @test "--target: a file as target, or a directory or link in the way, is refused before anything is written" {

@@ -250,7 +250,7 @@ END
     [[ -d $shop.old-mine && -d $shop.new-mine && -z $(compgen -G "$shop.old-2*") ]]
     # What was stopped is started again, also when somebody ends the restore.
     # shellcheck disable=SC2016 # expanded by the command
-    run restore --service shop --stop-command 'kill $PPID; sleep 10' --start-command "touch '$BATS_TEST_TMPDIR/again'"
+    run restore --service shop --yes --stop-command 'kill $PPID; sleep 10' --start-command "touch '$BATS_TEST_TMPDIR/again'"
     [[ $status != 0 && -e $BATS_TEST_TMPDIR/again ]]
     run -0 restore --service shop --target "$BATS_TEST_TMPDIR/out"
     cmp "$BATS_TEST_TMPDIR/state" "$BATS_TEST_TMPDIR/out/shop.dump"
