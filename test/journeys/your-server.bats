@@ -121,7 +121,9 @@ assert_no_notice() {
     type_block node-1 "Get something back" 1 "s/yesterday/$before/"
     run ! on node-1 grep edited "$site"
     on node-1 "${client[@]}" "DROP TABLE $table"
-    type_block node-1 "Get something back" 2
+    begin_block node-1 "Get something back" 2
+    reply "[y/N]" y
+    end_block node-1
     assert_site_serves 10.0.0.1
 }
 
