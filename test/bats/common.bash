@@ -18,6 +18,7 @@ CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
 # Debian's programs come before others of the same name: a python3 of one's own starts up to ten times slower.
 PATH=$CX_BUILD:$CX_ROOT/libexec:$CX_ROOT/scripts:$CX_ROOT/test/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+[[ ${CX_TEST_TIER-} != release ]] || PATH=$CX_ROOT/build/newer-jq/bin:$PATH # see stage_setup in scripts/test
 # Nobody's own certificates and settings.
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME LC_CTYPE=C.UTF-8
