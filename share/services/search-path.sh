@@ -21,7 +21,7 @@ explain_search_path() {
     # These codes say that a function, an operator, a table, a type or the like does not exist.
     lack=$(printf '%s\n' "$1" | LC_ALL=C sed -nE 's/^[^ ]+ ?: +(42883|42P01|42704): //p' | head -n 1)
     [ -n "$lack" ] || return 0
-    context=$(printf '%s\n' "$1" | LC_ALL=C grep -aE 'SQL|PL/' | head -n 20)
+    context=$(printf '%s\n' "$1" | LC_ALL=C grep -aE -m 20 'SQL|PL/') || return 0
     sql "$2" --set "lack=$lack" --set "context=$context" --set "name=$3" 2>/dev/null <<'SQL' || true
 WITH failed AS (
     SELECT oid, pronamespace FROM pg_proc,
