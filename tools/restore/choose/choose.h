@@ -27,7 +27,6 @@ CX_MUST_CHECK bool restore_check_way(const restore_job *job, const char *path, c
 
 /* ---- description.c */
 
-char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
 /* Adds the files that the description in the backup names, that the backup has, and that this host lacks. */
 void restore_list_lacking_files(const restore_backup *backup, cx_list *paths);
 /* Installs the description that the backup has, and the files that it names and the host lacks. PERMISSION: the backup's

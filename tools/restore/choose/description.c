@@ -188,18 +188,12 @@ static void remark_commands(const cx_run *run, const json_t *service)
     }
 }
 
-char *restore_description_path(const cx_config *config, const char *name)
-{
-    CX_AUTO(cx_free) char *folder = cx_config_beside(config, "services");
-
-    return cx_format("%s/%s.yaml", folder, name);
-}
-
 bool restore_take_description(const cx_run *run, const cx_config *config, restore_backup *backup,
                               const char *name, json_t **service, cx_err *err)
 {
     CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
-    CX_AUTO(cx_free) char *installed = restore_description_path(config, name);
+    CX_AUTO(cx_free) char *services = cx_config_beside(config, "services");
+    CX_AUTO(cx_free) char *installed = cx_format("%s/%s.yaml", services, name);
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_list_free) cx_list lacking = {0};
     const char *verb = run->dry_run ? "would be" : "is";

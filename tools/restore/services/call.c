@@ -1,9 +1,12 @@
 #include "call.h"
 
+#include <string.h>
+
 #include "base/time.h"
+#include "config/share.h"
 #include "restore/host/host.h"
 
-enum { OUTPUT_MAX = 1024 * 1024 };
+enum { OUTPUT_MAX = 4 * 1024 * 1024 };
 
 void restore_call_free(restore_call *call)
 {
@@ -64,4 +67,21 @@ bool restore_call_words(const cx_run *run, const char *command, const char *cons
                                   .is_repair = is_repair}};
 
     return restore_call_run(run, &call, err);
+}
+
+bool restore_call_script(const cx_run *run, const cx_config *config, const char *name,
+                         const char *command, const json_t *question, json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_free) char *input = cx_json_line(question);
+    CX_AUTO(restore_call_free)
+    restore_call call = {
+        .spec = {.input = cx_bytes_of(input), .is_repair = strcmp(command, "start") == 0},
+        .omits_status = true};
+
+    cx_list_take(&call.argv, cx_script_path(name));
+    cx_list_add(&call.argv, command);
+    cx_list_take(&call.env, cx_format("CX_CONFIG=%s", config->path));
+    return restore_call_run(run, &call, err) &&
+           (answer == NULL ||
+            cx_json_parse(cx_buffer_bytes(&call.output), OUTPUT_MAX, name, answer, err));
 }

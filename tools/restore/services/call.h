@@ -20,3 +20,7 @@ CX_MUST_CHECK bool restore_call_run(const cx_run *run, restore_call *call, cx_er
 CX_MUST_CHECK bool restore_call_words(const cx_run *run, const char *command,
                                       const char *const *words, bool is_repair, int64_t timeout_ms,
                                       cx_err *err);
+/* Gives a question to a command of a script in libexec, and shows its notes. answer (may be NULL) gets a new reference. */
+CX_MUST_CHECK bool restore_call_script(const cx_run *run, const cx_config *config, const char *name,
+                                       const char *command, const json_t *question, json_t **answer,
+                                       cx_err *err);

@@ -9,15 +9,12 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
-#include "base/proc.h"
 #include "base/time.h"
 #include "cli/terminal.h"
-#include "config/share.h"
 #include "service/notes.h"
 #include "service/restores.h"
 
 enum {
-    OUTPUT_MAX = 4 * 1024 * 1024,
     QUIET_MS = 15 * 60 * 1000,
     ANSWER_SIZE = 64,
     LOCK_MS = 60 * 1000,
@@ -39,24 +36,9 @@ static bool call_script(const restore_outage *outage, const char *command, const
                                  "hold", cx_json_text(outage->hold));
 
     json_object_update(question, (json_t *)more);
-
-    CX_AUTO(cx_free) char *program = cx_script_path("lib/restore-users");
-    CX_AUTO(cx_free) char *input = cx_json_line(question);
-    CX_AUTO(cx_free) char *variable = cx_format("CX_CONFIG=%s", config_of(outage)->path);
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    const cx_proc_spec spec = {.argv = (const char *const[]){program, command, NULL},
-                               .env = (const char *const[]){variable, NULL},
-                               .input = cx_bytes_of(input),
-                               .output_max = OUTPUT_MAX,
-                               .is_repair = strcmp(command, "start") == 0};
-
-    if (!cx_proc_run(&spec, &result, err))
-        return false;
-    if (result.status != 0)
-        return cx_fail(err, CX_UNAVAILABLE, "%s the users of the data: %s", command,
-                       restore_last_words(&result.errors));
-    return answer == NULL ||
-           cx_json_parse(cx_buffer_bytes(&result.output), OUTPUT_MAX, program, answer, err);
+    return restore_call_script(outage->run, config_of(outage), "lib/restore-users", command,
+                               question, answer, err) ||
+           cx_wrap(err, "%s the users of the data", command);
 }
 
 static char *list_names(const json_t *users)

@@ -4,14 +4,10 @@
 #include <unistd.h>
 
 #include "base/io.h"
-#include "base/proc.h"
 #include "cli/terminal.h"
-#include "config/share.h"
 #include "restore/place/discard.h"
 #include "restore/place/old.h"
 #include "service/old_copies.h"
-
-enum { OUTPUT_MAX = 4 * 1024 * 1024 };
 
 static json_t *in_plan(const restore_images *images, const char *key)
 {
@@ -22,26 +18,16 @@ static json_t *in_plan(const restore_images *images, const char *key)
 static bool call_script(restore_images *images, const char *command, cx_err *err)
 {
     restore_outage *outage = images->outage;
-    CX_AUTO(cx_free) char *program = cx_script_path("lib/restore-images"), *input = NULL;
-    CX_AUTO(cx_free) char *variable = cx_format("CX_CONFIG=%s", outage->way_back.config->path);
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    json_t *plan = NULL;
 
     json_object_update_new(images->plan,
                            json_pack("{s:O, s:s, s:b}", "users", outage->users, "id",
                                      outage->way_back.id, "is_dry_run", outage->run->dry_run));
-    input = cx_json_line(images->plan);
-    if (!cx_proc_run(&(cx_proc_spec){.argv = (const char *const[]){program, command, NULL},
-                                     .env = (const char *const[]){variable, NULL},
-                                     .input = cx_bytes_of(input),
-                                     .output_max = OUTPUT_MAX},
-                     &result, err))
+    if (!restore_call_script(outage->run, outage->way_back.config, "lib/restore-images", command,
+                             images->plan, &plan, err))
         return false;
-    restore_remark_notes(outage->run, &result.errors);
-    if (result.status != 0)
-        return cx_fail(err, CX_UNAVAILABLE, "%s", restore_last_words(&result.errors));
     cx_json_free(&images->plan);
-    if (!cx_json_parse(cx_buffer_bytes(&result.output), OUTPUT_MAX, program, &images->plan, err))
-        return false;
+    images->plan = plan;
     json_array_clear(outage->users);
     json_array_extend(outage->users, in_plan(images, "users"));
     return true;
