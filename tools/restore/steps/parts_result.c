@@ -3,7 +3,6 @@
 
 #include "cli/terminal.h"
 #include "parts.h"
-#include "result.h"
 
 static char *name_part(const restore_part *part)
 {
@@ -27,12 +26,26 @@ void restore_remark_times(const restore_parts *parts)
     }
 }
 
+/* A file that is missing differs, too. */
+static size_t count_differing(restore_job *job)
+{
+    const cx_content_index *index = &job->backup->index;
+    const char *below;
+    size_t count = 0;
+
+    for (const cx_content_entry *entry = index->entries; entry < index->entries + index->count;
+         entry++)
+        count += entry->kind != CX_TAR_FOLDER && restore_place_of(job, entry, &below) != NULL &&
+                 !restore_is_unchanged(&job->present, entry->path);
+    return count;
+}
+
 char *restore_describe_parts(const restore_parts *parts)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-    for (const restore_part *part = parts->items; part < parts->items + parts->count; part++) {
-        const size_t replaced = restore_count_replaced(&part->job);
+    for (restore_part *part = parts->items; part < parts->items + parts->count; part++) {
+        const size_t differing = count_differing(&part->job);
         CX_AUTO(cx_free) char *name = name_part(part);
         CX_AUTO(cx_free)
         char *added = part->option.exact || part->job.glob == NULL
@@ -43,8 +56,8 @@ char *restore_describe_parts(const restore_parts *parts)
         cx_add_for_people(&text, name);
         cx_buffer_addf(&text, ", as of %s", write_time(part, (char[CX_TIME_TEXT_SIZE]){0}));
         if (!part->job.database.is_chosen)
-            cx_buffer_addf(&text, "\n    %zu %s", replaced,
-                           replaced == 1 ? "file differs" : "files differ");
+            cx_buffer_addf(&text, "\n    %zu %s", differing,
+                           differing == 1 ? "file differs" : "files differ");
         if (added != NULL)
             cx_buffer_addf(&text, "\n    it moves aside %s", added);
         if (!part->job.database.is_chosen && restore_part_has_dumps(part))

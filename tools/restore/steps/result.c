@@ -37,7 +37,7 @@ static void remark_withheld(const cx_run *run, const restore_job *job)
                   job->withheld.total - RESTORE_REMARKS_MAX, CX_FAULTS_MAX);
 }
 
-size_t restore_count_replaced(const restore_job *job)
+static size_t count_replaced(const restore_job *job)
 {
     size_t unchanged = restore_count_unchanged(&job->present);
 
@@ -82,7 +82,7 @@ json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *l
         cx_host_view_list_missing(&job->backup->view), "attributes_lost",
         (json_int_t)job->attributes_lost, "not_carried_over", (json_int_t)job->left.total,
         "withheld_count", (json_int_t)job->withheld.total, "withheld", withheld_to_json(job),
-        "replaced_count", (json_int_t)restore_count_replaced(job), "unchanged_count",
+        "replaced_count", (json_int_t)count_replaced(job), "unchanged_count",
         (json_int_t)restore_count_unchanged(&job->present), "adjusted_count",
         (json_int_t)restore_count_adjusted(&job->present), "fetched_bytes",
         (json_int_t)job->present.fetched_bytes, "left_out", left_out, "lacking_count",
@@ -138,7 +138,7 @@ static void remark_on_path(const cx_run *run, const restore_job *job, const json
     if (job->glob[0] == '*' && !job->is_literal)
         cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
     if ((entry == NULL || entry->kind != CX_TAR_LINK) && job->present.fetched_bytes == 0 &&
-        restore_count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
+        count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
         restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
         json_object_size(job->added.sizes) + job->added.spared_count == 0)
         cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "

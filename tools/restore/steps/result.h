@@ -3,7 +3,6 @@
 
 #include "restore/choose/choose.h"
 
-size_t restore_count_replaced(const restore_job *job);
 json_t *restore_make_result(const cx_run *run, const restore_job *job, json_t *left_out,
                             bool started); /* new reference */
 void restore_remark_faults(const cx_run *run, const restore_job *job);
