@@ -3,10 +3,10 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
 
-# describe_old KIND WHERE: completes the objects on stdin. The time is in the name.
+# describe_old KIND WHERE: completes the objects on stdin. The time is in the name, unless a cut restore has only fetched it.
 describe_old() {
     jq -c --arg kind "$1" --arg where "$2" '{$kind, $where, name, bytes,
-        replaced_at: ([.name | scan("[.]old-([0-9]{8}T[0-9]{6}Z)")] | last[0] | strptime("%Y%m%dT%H%M%SZ") | todate)}'
+        replaced_at: ([.name | scan("[.]old-([0-9]{8}T[0-9]{6}Z)")] | last[0] | if . then strptime("%Y%m%dT%H%M%SZ") | todate else . end)}'
 }
 
 # handle_old_file list|discard KIND PATH: a dump, or a data directory.
@@ -24,7 +24,7 @@ handle_old_file() {
 # number, which neither a copy nor a namesake has. One that somebody is connected to is not dropped.
 handle_old_postgresql() {
     local old="FROM pg_database WHERE NOT pg_is_in_recovery()
-        AND datname ~ ('[.]old-[0-9]{8}T[0-9]{6}Z-' || right('000' || to_hex(oid::bigint), 4) || '$')"
+        AND (datname ~ ('[.]old-[0-9]{8}T[0-9]{6}Z-' || right('000' || to_hex(oid::bigint), 4) || '$') OR datname ~ '^cx_side_[0-9]+$' AND NOT datallowconn)"
     if [[ $1 == discard ]]; then
         "${@:3}" --set "only=${CX_ONLY-}" <<<"SELECT format('DROP DATABASE %I', datname) $old AND :'only' IN ('', datname) \\gexec"
     else

@@ -189,3 +189,23 @@ left_out='[.left_out[] | select(.holders).name | ltrimstr(env.W + "/src/")] | so
     run -0 bring_beside /system.slice/shop.service --service shop
     assert_equal "$(sqlite3 src/wal.db 'SELECT x FROM t')" saved
 }
+
+@test "a take-back neither restores an open database that the restore had left, nor replaces one; no copy is discarded meanwhile" {
+    local id
+    make_database src/wal.db WAL
+    save
+    hold /usr/bin/python3 application src/wal.db
+    tell "UPDATE t SET x = 'before'"
+    echo upload >src/added
+    run -1 --separate-stderr bring --path "$W/src" --exact --discard-old
+    id=$(jq -r '.take_back / " " | last' <<<"$output")
+    stop_daemon holder
+    run bring --take-back "$id"
+    assert_equal "$(sqlite3 src/wal.db 'SELECT x FROM t') $(<src/added)" 'before upload'
+
+    id=$(bring --path "$W/src/wal.db" | jq -r '.take_back / " " | last')
+    hold /usr/bin/python3 application src/wal.db
+    tell "UPDATE t SET x = 'after'"
+    run -75 bring --take-back "$id"
+    assert_equal "$(sqlite3 src/wal.db 'SELECT x FROM t')" after
+}

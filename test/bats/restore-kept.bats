@@ -24,9 +24,9 @@ setup() {
 
 # cut_at CALL NUMBER COMMAND…: kills it before that call. With $CX_CRASH_STOPS it is stopped there.
 cut_at() {
-    printf '%b' "\\x0$2" >plan
-    truncate -s 32 plan
-    exec env LD_PRELOAD="$BATS_FILE_TMPDIR/crash.so" CX_CRASH=plan CX_CRASH_CALLS="$1 " "${@:3}"
+    printf '%b' "\\x0$2" >"$BATS_TEST_TMPDIR/plan"
+    truncate -s 32 "$BATS_TEST_TMPDIR/plan"
+    exec env LD_PRELOAD="$BATS_FILE_TMPDIR/crash.so" CX_CRASH="$BATS_TEST_TMPDIR/plan" CX_CRASH_CALLS="$1 " "${@:3}"
 }
 
 is_stopped() { # PID
@@ -103,6 +103,33 @@ take_back_last() {
         wait "$pid"
         words=(--take-back "$(jq -r '.take_back // "" | sub(".* "; "")' result)")
     done
+}
+
+@test "only the same restore ends a cut one, and not its words in another directory" {
+    (cd srv/blog && ! (cut_at linkat 2 cx-restore run --path ./lib --exact))
+    env -C srv/wiki cx-restore run --path ./lib --exact
+
+    run -0 jq -r .command data-services/cx-restore.unfinished.*.json
+    assert_output --partial "cd $SRV/blog && sudo caxton restore --path ./lib --exact"
+}
+
+@test "a take-back leaves a file that came while a plain restore ran" {
+    local pid
+    CX_CRASH_STOPS=1 cut_at linkat 1 cx-restore run --path "$SRV/blog" 3>&- &
+    pid=$!
+    wait_until 20 is_stopped "$pid"
+    echo upload >srv/blog/lib/meanwhile
+    kill -CONT "$pid"
+    wait "$pid"
+    echo later >srv/blog/later
+
+    take_back_last
+    assert_equal "$(cat srv/blog/lib/* | xargs)" "v2 v2 upload"
+}
+
+@test "a service that does not start with its restored data gets the way back" {
+    run -69 cx-restore run --service sites --stop-command true --start-command false
+    assert_output --regexp 'take this restore back.*the data is restored'
 }
 
 @test "the restore that 0.7.0 has noted is taken back, unless more has changed since" {

@@ -342,6 +342,11 @@ SQL
     assert_json '[.changed, .databases_discarded, .not_asked[].service]' '[true,1,"same-server"]'
     assert_equal "$(sql postgres -c "$names")" "copy of $old"
     dropdb "copy of $old"
+
+    sql postgres -c "CREATE DATABASE cx_side_1 ALLOW_CONNECTIONS false" # of a restore that was killed at its question
+    run -1 --separate-stderr cx-restore old --discard-databases --json
+    validate_schema cx-restore-old
+    assert_json '[.databases_discarded, .databases[].name]' '[1,"cx_side_1"]'
 }
 
 @test "compose list-old: it finds the databases and data directories that loads have kept, and no copy of a person" {

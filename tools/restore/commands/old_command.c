@@ -79,7 +79,8 @@ const cx_command restore_old = {
     .description =
         "A restore keeps the files that it replaces. This lists each such copy with the "
         "room that it takes; `of` is the path that was restored. What a cut restore has fetched is "
-        "listed, too. A NAME is the path of a copy, the id of its restore, or the name of a kept "
+        "listed, too. A NAME is the path of a copy of files, the id of its restore, or the name of "
+        "a kept "
         "database. Nothing is removed of a restore that is at work, or has not ended. Replaced "
         "databases of PostgreSQL, MariaDB and MySQL are in "
         "`databases`. "

@@ -66,6 +66,7 @@ typedef struct restore_job {
     bool gives_rights;
     bool discards_old;
     bool takes_back;     /* a merge puts a kept copy back */
+    bool is_again;       /* a take-back repeats this part of its restore */
     bool has_changed;    /* live data */
     bool is_whole;       /* all of it is in place */
     int64_t swapped_ns;  /* when its files were in place, by the wall clock */

@@ -10,7 +10,8 @@
  *   source        the options that name the storage and the keys
  *   parts         what was chosen: {path, service, name, at, ids, has_files, with_rights}
  *   tops          the uppermost paths that were restored
- *   stayed        [path, state] of the files that the backup lacks, and that were left in place
+ *   stayed        [path, state] of the files that were left in place: the backup lacks them, or they were in use. Some have no state
+ *   untouched     the paths of running databases and the like, which were not restored; without the first slash
  *   service       whose units were stopped as a whole, with its stop_command and start_command
  *   databases     as in services/database_steps.h
  *   images        the Compose projects whose containers are replaced, as `projects` in libexec/lib/restore-images

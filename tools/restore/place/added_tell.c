@@ -24,7 +24,8 @@ void restore_announce_added(const cx_run *run, const restore_job *job)
 {
     CX_AUTO(cx_free) char *files = restore_describe_added(job);
 
-    if (job->added.is_exact && files != NULL && (!job->is_asked || job->discards_old))
+    if (job->added.is_exact && !job->is_again && files != NULL &&
+        (!job->is_asked || job->discards_old))
         cx_remark(run, "--exact moves %s into the kept copy, which %s", files,
                   job->discards_old ? "--discard-old then removes for good" : "is in no backup");
 }

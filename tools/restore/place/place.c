@@ -24,7 +24,7 @@ static bool take_lock(restore_job *job, cx_err *err)
         struct stat held, named;
 
         if (!cx_lock(job->lock, &fd, err))
-            return err->code == CX_BUSY && cx_wrap(err, "another restore is at work");
+            return err->code == CX_BUSY && cx_fail(err, CX_BUSY, "another restore is at work");
         if (fstat(fd, &held) < 0)
             return cx_fail_errno(err, "stat %s", job->lock);
         if (lstat(job->lock, &named) < 0 || held.st_dev != named.st_dev ||

@@ -101,7 +101,7 @@ static bool is_unfinished(const cx_config *config, const char *service)
         if (json_object_get(note, "databases") == NULL ||
             cx_json_find(json_object_get(note, "databases"), "service", service) != NULL)
             return true;
-    return false;
+    return cx_restore_is_at_work(config, "databases");
 }
 
 static bool visit_stream(struct survey *survey, const json_t *service, json_t *stream, cx_err *err)

@@ -333,7 +333,7 @@ bool restore_outage_fail(restore_outage *outage, bool has_changed, cx_err *err)
     /* An application must not run on data of two times. */
     if (json_array_size(outage->users) > 0)
         cx_remark(outage->run, "these stay stopped: %s", names);
-    if (is_noted(outage) && save_note(outage, &ignored) &&
+    if (is_noted(outage) && save_note(outage, &ignored) && !outage->is_final &&
         !cx_json_has_text(outage->note, "command",
                           cx_json_text_or_empty(outage->note, "take_back")))
         cx_remark(outage->run, "to take this restore back: %s",

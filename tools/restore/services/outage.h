@@ -9,6 +9,7 @@ typedef struct restore_outage {
     const cx_run *run;
     restore_way_back way_back;
     bool may_stop;
+    bool is_final;    /* no take-back is offered: a dump has a `load` of the team's own */
     bool has_consent; /* to a restore that can't be taken back */
     bool is_asked;    /* a person is at the terminal, and has not given --yes */
     json_t *note;     /* without `paths` it is not written: one rename mixes nothing */

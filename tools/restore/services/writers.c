@@ -1,4 +1,4 @@
-/* What else works on a service's data during its restore: a backup, and the units of `backup.stop`. A part of restore.h. */
+/* What else works on a service's data during its restore: a backup, and the units of `backup.stop`. */
 #include <poll.h>
 #include <string.h>
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/shell_word.h"
 #include "base/time.h"
 #include "images.h"
 #include "restore/place/discard.h"
@@ -18,7 +19,7 @@ struct restore {
     const cx_config *config;
     restore_options option;
     bool is_plain; /* it has only paths, and neither --exact nor --stop-users */
-    bool is_final; /* a dump has a `load` of the team's own */
+    bool is_down;  /* its service has whole data, but has failed to start */
     restore_parts parts;
     json_t *databases; /* of this try, as in database_steps.h */
     size_t switched;   /* of those; the others that are prepared have a side copy */
@@ -51,16 +52,25 @@ static json_t *in_record(const struct restore *restore, const char *key)
 
 /* ---- 1: the choice */
 
+/* Equal commands are the same restore, so this has all that chooses the parts. */
 static char *format_command(const cx_run *run, const restore_options *option)
 {
     CX_AUTO(cx_buffer_free) cx_buffer command = {0};
+    CX_AUTO(cx_free) char *here = getcwd(NULL, 0), *word = cx_shell_word(here ?: "/");
 
+    for (size_t i = 0; command.size == 0 && i < option->paths.count; i++)
+        if (strchr("/*", option->paths.items[i][0]) == NULL)
+            cx_buffer_addf(&command, "cd %s && ", word);
     cx_buffer_add_text(&command, "sudo caxton restore");
     restore_add_option(&command, "", run->arg_count > 0 ? run->args[0] : NULL);
     for (size_t i = 0; i < option->paths.count; i++)
         restore_add_option(&command, "--path", option->paths.items[i]);
     for (size_t i = 0; i < option->databases.count; i++)
         restore_add_option(&command, "--database", option->databases.items[i]);
+    for (size_t i = 0; i < option->components.count; i++)
+        restore_add_option(&command, "--component", option->components.items[i]);
+    restore_add_option(&command, "--stop-command", option->services.stop_command);
+    restore_add_option(&command, "--start-command", option->services.start_command);
     restore_add_option(&command, "--service", option->service);
     restore_add_option(&command, "--name", option->source.name);
     restore_add_option(&command, "--stream", option->database_stream);
@@ -160,8 +170,9 @@ static bool has_steps(const struct restore *restore, const restore_part *part)
     const restore_services *services = &restore->option.services;
 
     return part->job.database.is_chosen &&
-           (restore->parts.count > 1 || (!restore->is_final && services->stop_command == NULL &&
-                                         services->start_command == NULL));
+           (restore->parts.count > 1 ||
+            (!restore->outage.is_final && services->stop_command == NULL &&
+             services->start_command == NULL));
 }
 
 static bool fetch_part(struct restore *restore, restore_part *part, cx_err *err)
@@ -310,8 +321,8 @@ static bool write_record(struct restore *restore, json_t *scope, cx_err *err)
     json_object_del(record, "ended_ns");
     json_object_update_new(
         record,
-        json_pack("{s:i, s:O?, s:b, s:[], s:s*, s:o, s:o}", "version", 2, "scope", scope,
-                  "is_plain", restore->is_plain, "stayed", "service",
+        json_pack("{s:i, s:O?, s:b, s:[], s:[], s:s*, s:o, s:o}", "version", 2, "scope", scope,
+                  "is_plain", restore->is_plain, "stayed", "untouched", "service",
                   has_steps(restore, first) || first->job.service == NULL ? NULL
                                                                           : first->service_name,
                   "stop_command", cx_json_text(services->stop_command), "start_command",
@@ -359,7 +370,6 @@ static bool switch_parts(struct restore *restore, cx_err *err)
 {
     restore_outage *outage = &restore->outage;
     int64_t ended_ns = 0;
-    bool is_started = true; /* a service that fails to start has whole data all the same */
 
     if (!restore_images_keep(&restore->images, err) ||
         !restore_outage_begin(outage, is_one_file(restore) ? NULL : in_record(restore, "backups"),
@@ -368,9 +378,9 @@ static bool switch_parts(struct restore *restore, cx_err *err)
     for (size_t i = 0; i < restore->parts.count; i++) {
         restore_part *part = &restore->parts.items[i];
 
-        is_started = has_steps(restore, part) ? switch_database(restore, part, err)
-                                              : switch_files(restore, part, err);
-        if (!is_started && !part->job.is_whole)
+        restore->is_down = !(has_steps(restore, part) ? switch_database(restore, part, err)
+                                                      : switch_files(restore, part, err));
+        if (restore->is_down && !part->job.is_whole)
             return restore_outage_fail(outage, i > 0 || part->job.has_changed, err);
         ended_ns = part->job.swapped_ns ?: ended_ns;
     }
@@ -383,14 +393,14 @@ static bool switch_parts(struct restore *restore, cx_err *err)
     if (!restore_way_back_save(&outage->way_back, &failure) ||
         !restore_outage_end(outage, &failure))
         return *err = failure, restore_outage_fail(outage, true, err);
-    return is_started;
+    return true;
 }
 
 /* ---- 6: the end */
 
 static char *find_way_back(const struct restore *restore)
 {
-    return restore->outage.way_back.claim_fd >= 0 && !restore->is_final
+    return restore->outage.way_back.claim_fd >= 0 && !restore->outage.is_final
                ? restore_way_back_command(restore->outage.way_back.id)
                : NULL;
 }
@@ -403,7 +413,8 @@ static bool finish_parts(struct restore *restore, cx_err *err)
 
     json_array_foreach (restore->databases, at, database)
         (void)is_kept(restore, database);
-    bool is_done = at == 0 || restore_way_back_save(&restore->outage.way_back, err);
+    bool is_done =
+        (at == 0 || restore_way_back_save(&restore->outage.way_back, err)) && !restore->is_down;
 
     restore_discard_stages(&restore->outage.way_back);
     for (size_t i = 0; is_done && i < restore->parts.count; i++)
@@ -495,8 +506,10 @@ static bool tell_result(struct restore *restore, cx_err *err)
     run->answer_no =
         is_judged &&
         !restore_outage_judge(&restore->outage, find_what_worked(restore, &view), false, verdict);
+    for (size_t i = 0; i < restore->parts.count; i++)
+        run->answer_no |= restore_part_is_lacking(&restore->parts.items[i]);
     if (restore->option.discard_old && run->answer_no)
-        cx_remark(run, "the old data is kept, because something fails with the restored data");
+        cx_remark(run, "the old data is kept, because the restore has not brought all back");
     else if (restore->option.discard_old && !run->dry_run && !discard_copies(restore, removed, err))
         return cx_wrap(err, "the data is restored");
     document = restore_tell_parts(&restore->parts);
@@ -541,8 +554,8 @@ bool restore_in_place(cx_run *run, const cx_config *config, const restore_option
         return false;
     if (restore_is_of_node(&parts->items[0].job))
         return restore_part_run(run, &parts->items[0], err);
-    restore.is_final = parts->count == 1 && has_foreign_load(&parts->items[0]);
-    if (restore.is_final &&
+    restore.outage.is_final = parts->count == 1 && has_foreign_load(&parts->items[0]);
+    if (restore.outage.is_final &&
         !restore_outage_allow(&restore.outage, "a `load` of its service file is not cx's own", err))
         return false;
     if (!restore.is_plain || parts->count > 1)

@@ -365,7 +365,9 @@ static bool search_database(const cx_run *run, const cx_config *config, restore_
         } else if (err->code == CX_NOT_FOUND) {
             restore_part_close(tried);
         } else {
-            return cx_wrap(err, "%s", option.service);
+            return cx_wrap(err, "%s", option.service) ||
+                   cx_hint(err,
+                           "with --service, only that one's dump is read; nothing was restored");
         }
     }
     return found != NULL ||
@@ -484,6 +486,14 @@ bool restore_part_finish(const cx_run *run, restore_part *part, cx_err *err)
            (!has_last_command(part) || restore_run_last_command(run, job, err));
 }
 
+bool restore_part_is_lacking(const restore_part *part)
+{
+    const restore_job *job = &part->job;
+
+    return job->damaged.total > 0 || (job->added.is_exact && job->added.is_incomplete) ||
+           restore_count_lacks(part->left_out) > 0;
+}
+
 json_t *restore_part_tell(cx_run *run, restore_part *part)
 {
     restore_job *job = &part->job;
@@ -498,14 +508,13 @@ json_t *restore_part_tell(cx_run *run, restore_part *part)
     restore_tell_lost(run, job->backup, document);
     if (job->recovery.is_active)
         json_object_set(document, "recovery", job->recovery.fates);
-    if (job->database.is_chosen && run->dry_run)
+    if (job->database.is_chosen && part->dumps.path == NULL)
         cx_remark(run, "only the restore itself finds out whether the dump has this database");
     if (job->database.is_chosen)
         json_object_update_new(document,
                                json_pack("{s:o, s:o}", "database", cx_json_text(job->database.name),
                                          "database_as", cx_json_text(job->database.copy_name)));
-    run->answer_no |= job->damaged.total > 0 || (job->added.is_exact && job->added.is_incomplete) ||
-                      restore_count_lacks(part->left_out) > 0;
+    run->answer_no |= restore_part_is_lacking(part);
     if (run->dry_run) {
         json_object_set_new(document, "changed", json_false());
         json_object_set_new(document, "verified", json_false());
@@ -535,7 +544,8 @@ bool restore_part_run(cx_run *run, restore_part *part, cx_err *err)
         return false;
     cx_fd_close(&lock_fd);
     if (!run->dry_run && !(restore_part_finish(run, part, err) &&
-                           (!job->discards_old || restore_discard_old(run, job, discarded, err))))
+                           (!job->discards_old || restore_part_is_lacking(part) ||
+                            restore_discard_old(run, job, discarded, err))))
         return false;
     document = restore_part_tell(run, part);
     restore_tell_discarded(discarded, document);

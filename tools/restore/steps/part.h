@@ -61,6 +61,7 @@ bool restore_part_has_files(const restore_part *part); /* once it is fetched */
 CX_MUST_CHECK bool restore_part_replace(const cx_run *run, restore_part *part, cx_err *err);
 /* Runs after_restore. */
 CX_MUST_CHECK bool restore_part_finish(const cx_run *run, restore_part *part, cx_err *err);
+bool restore_part_is_lacking(const restore_part *part); /* the exit status is then 1 */
 /* Makes the remarks, and returns the result as a new reference. It may set run->answer_no. */
 json_t *restore_part_tell(cx_run *run, restore_part *part);
 /* Takes an open part through all further steps, and prints its result. It has no record, and stops only its own units. */

@@ -280,7 +280,7 @@ static void read_source(const json_t *source, cx_list *repos, cx_source_options 
 }
 
 static bool reopen_part(restore_parts *parts, restore_options option, const json_t *noted,
-                        const json_t *stayed, cx_err *err)
+                        const json_t *record, cx_err *err)
 {
     const char *id = json_string_value(json_array_get(json_object_get(noted, "ids"), 0));
     const json_t *item;
@@ -304,7 +304,10 @@ static bool reopen_part(restore_parts *parts, restore_options option, const json
     CX_AUTO(cx_json_free) json_t *ids = cx_host_view_ids(&part->backup.view);
 
     part->backup.accepts_loss = false;
-    json_array_foreach (stayed, at, item) {
+    part->job.is_again = true;
+    json_array_foreach (json_object_get(record, "untouched"), at, item)
+        cx_list_take(&part->job.untouched, restore_path_from_hex(item));
+    json_array_foreach (json_object_get(record, "stayed"), at, item) {
         CX_AUTO(cx_free) char *path = restore_path_from_hex(json_array_get(item, 0));
 
         cx_map_put(part->job.spared, path + 1, part);
@@ -326,7 +329,7 @@ bool restore_parts_reopen(restore_parts *parts, const restore_options *given, co
     option.components = parts->components;
     json_array_foreach (items, at, noted)
         if (json_is_true(json_object_get(noted, "has_files")) &&
-            !(reopen_part(parts, option, noted, json_object_get(record, "stayed"), err) &&
+            !(reopen_part(parts, option, noted, record, err) &&
               restore_part_fetch(parts->run, &parts->items[parts->count - 1], err)))
             return false;
     return true;

@@ -325,8 +325,14 @@ static bool switch_back(struct take_back *back, cx_err *err)
         return false;
     if (!look_again(back, err))
         return restore_outage_fail(outage, false, err);
-    if (!switch_service(back, has_files ? RESTORE_STOP : RESTORE_STOP_APPLICATION, err) ||
-        !restore_again(back, err) || !put_all_back(back, err))
+    if (!switch_service(back, has_files ? RESTORE_STOP : RESTORE_STOP_APPLICATION, err))
+        return restore_outage_fail(outage, true, err);
+    if (!restore_check_closed(back->record, err)) {
+        if (json_array_size(outage->earlier) == 0)
+            (void)!switch_service(back, RESTORE_START, &failure);
+        return restore_outage_fail(outage, false, err);
+    }
+    if (!restore_again(back, err) || !put_all_back(back, err))
         return restore_outage_fail(outage, true, err);
     if (!switch_service(back, RESTORE_START, &failure))
         add_lack(back, "the service", failure.message);
@@ -355,7 +361,7 @@ static void tell_written(struct take_back *back, json_t *document)
     }
     for (size_t i = 0; i < back->changes.lost.count && i < NAMED_MAX; i++)
         add_lack(back, back->changes.lost.items[i],
-                 "it has changed since the restore, whose backup and kept copy lack it");
+                 "the restore had left it alone, and it has changed since");
     json_object_update_new(document, json_pack("{s:o, s:I, s:O, s:I}", "written_since", named,
                                                "written_since_count", (json_int_t)count, "left_out",
                                                back->left_out, "lacking_count",

@@ -7,6 +7,7 @@
 
 #include "base/io.h"
 #include "put_back.h"
+#include "restore/host/holders.h"
 
 /* ---- what a job changes */
 
@@ -129,21 +130,42 @@ static json_int_t describe_file(const struct stat *info)
     return info->st_mode ^ (S_ISDIR(info->st_mode) ? 0 : to_ns(info->st_mtim) ^ info->st_size);
 }
 
-void restore_note_stayed(const restore_job *job, json_t *record)
+/* The state of a directory or a journal says nothing, so these get none. */
+static void note_stayed(const char *path, json_t *record)
 {
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path), *database = restore_database_of(live);
+    struct stat info;
+    const bool has_state =
+        lstat(live, &info) == 0 && !S_ISDIR(info.st_mode) && strcmp(database, live) == 0;
+
+    json_array_append_new(json_object_get(record, "stayed"),
+                          json_pack("[o, o*]", restore_path_to_hex(live),
+                                    has_state ? json_integer(describe_file(&info)) : NULL));
+}
+
+void restore_note_stayed(restore_job *job, json_t *record)
+{
+    const bool keeps_added = !job->added.is_exact && !restore_moves_newer_files(job);
     const char *path;
     json_t *size;
+    void *unused;
+    cx_err ignored; /* what it has found until then is noted */
 
-    json_object_foreach (job->added.sizes, path, size) {
-        CX_AUTO(cx_free) char *live = cx_format("/%s", path);
-        struct stat info;
+    /* The application has run since the first look. */
+    if (keeps_added)
+        (void)!restore_find_added(job, &ignored);
+    json_object_foreach (keeps_added ? job->added.sizes : NULL, path, size)
+        if (json_integer_value(size) >= 0)
+            note_stayed(path, record);
+    for (size_t at = 0; job->spared != NULL && cx_map_next(job->spared, &at, &path, &unused);) {
+        CX_AUTO(cx_free) char *database = restore_database_of(path);
 
-        if (json_integer_value(size) >= 0 && !job->added.is_exact &&
-            !restore_moves_newer_files(job) && lstat(live, &info) == 0)
-            json_array_append_new(
-                json_object_get(record, "stayed"),
-                json_pack("[o, I]", restore_path_to_hex(live), describe_file(&info)));
+        if (!restore_is_unchanged(&job->present, database))
+            note_stayed(path, record);
     }
+    for (size_t i = 0; i < job->untouched.count; i++)
+        json_array_append_new(json_object_get(record, "untouched"),
+                              restore_path_to_hex(job->untouched.items[i]));
 }
 
 /* ---- what has changed since */
@@ -225,8 +247,9 @@ static void find_lost(const json_t *stayed, cx_list *lost)
         CX_AUTO(cx_free) char *path = restore_path_from_hex(json_array_get(item, 0));
         struct stat info;
 
-        if (lstat(path, &info) < 0 ||
-            describe_file(&info) != json_integer_value(json_array_get(item, 1)))
+        if (json_array_size(item) > 1 &&
+            (lstat(path, &info) < 0 ||
+             describe_file(&info) != json_integer_value(json_array_get(item, 1))))
             cx_list_add(lost, path);
     }
 }
@@ -261,10 +284,44 @@ void restore_find_changes(const json_t *record, restore_changes *changes)
                         item) {
         CX_AUTO(cx_free)
         char *top = tops != NULL ? restore_path_from_hex(item) : cx_strdup(json_string_value(item));
+        CX_AUTO(cx_free) char *journal = cx_format("%s-wal", top);
 
         search_top(&search, top);
+        if (cx_exists(journal))
+            search_top(&search, journal);
     }
     find_lost(json_object_get(record, "stayed"), &changes->lost);
+}
+
+static bool has_stayed(const json_t *record, const char *path)
+{
+    CX_AUTO(cx_json_free) json_t *hex = restore_path_to_hex(path);
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (json_object_get(record, "stayed"), at, item)
+        if (json_equal(json_array_get(item, 0), hex))
+            return true;
+    return false;
+}
+
+bool restore_check_closed(const json_t *record, cx_err *err)
+{
+    CX_AUTO(restore_holders_close) restore_holders *holders = restore_holders_open();
+    CX_AUTO(cx_json_free) json_t *found = json_object();
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (json_object_get(json_object_get(record, "scope"), "sqlite"), at, item) {
+        if (!has_stayed(record, json_string_value(item)))
+            restore_holders_find(holders, json_string_value(item), found);
+        if (json_object_size(found) > 0)
+            return cx_fail(err, CX_BUSY, "the SQLite database %s is held open by %s",
+                           json_string_value(item),
+                           json_object_iter_key(json_object_iter(found))) ||
+                   cx_hint(err, "stop that first; nothing was changed");
+    }
+    return true;
 }
 
 void restore_changes_free(restore_changes *changes)
