@@ -260,6 +260,8 @@ holds_with_rest() { # SEED…
     save
     run -66 cx-restore run --path "$PWD/src/current/app"
     assert_output --partial "caxton restore --path $PWD/src/1.3/app"
+    run -66 cx-restore run --path "$PWD/src/current/app" --at today
+    assert_output --partial "caxton restore --path $PWD/src/current --at"
     run -0 cx-restore run --path "$PWD/src/1.3"
     assert_output --partial --at
 

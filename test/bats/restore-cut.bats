@@ -53,7 +53,7 @@ list_saved() { # ID
         >data-services/cx-restore.unfinished.x.json
 
     run -75 cx-backup create --service store
-    assert_output --partial "--database shop"
+    assert_output --partial "has not ended"
     assert_equal "$(backup_count)" 1
     cx-backup create --service www
 }

@@ -211,7 +211,6 @@ discard_copies() {
         sql "$name" -c 'TABLE ledger'
     done >found
     assert_equal "$(grep -vxFf found confirmed)" ""
-    discard_copies
     cx-restore run --repo "$repo" --service store --discard-old
     assert_equal "$(list_copies)" ""
     dropdb "${long}_1" && dropdb "${long}_2" && dropdb books

@@ -61,8 +61,8 @@ static bool check_dumps(const backup_mixed *mixed, const json_t *note, cx_err *e
             : NULL;
 
     return database == NULL ||
-           cx_fail(err, CX_BUSY, "%s is not saved, since this restore has not ended: %s",
-                   service_of(mixed), cx_json_text_or_empty(note, "command")) ||
+           cx_fail(err, CX_BUSY, "a restore of a database of %s has not ended",
+                   service_of(mixed)) ||
            cx_hint(err, "sudo caxton status says how to end it");
 }
 

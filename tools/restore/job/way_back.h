@@ -18,6 +18,7 @@
  *   places        of each try, in their order: {folder, of, suffix, created, rights}, and `kept` with its `inode` once there is a copy
  *   is_discarded  a copy of its files was removed
  *   is_undoing    a take-back has begun to put the copies back. It removes each place that it has done
+ *   is_taken_back it has ended, and `databases` has the copies that it has made
  *
  * `created` are the paths that did not exist, and `rights` is [path, mode, uid, gid, inode] of what stays and gets the backup's. Paths
  * in `tops`, `stayed` and `places` are absolute, and are written in hex, since a name need not be UTF-8.

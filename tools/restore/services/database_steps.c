@@ -31,7 +31,9 @@ static void list_variables(const json_t *database, const char *step, bool has_du
     cx_list_take(env, cx_format("CX_DATABASE=%s", cx_json_text_or_empty(database, "name")));
     cx_list_take(env, cx_format("CX_SERVER=%s", cx_json_text_or_empty(database, "server")));
     cx_list_take(env, cx_format("CX_KEPT=%s", cx_json_text_or_empty(database, "suffix")));
-    cx_list_take(env, cx_format("CX_SUFFIX=%s", has_dump ? restore_suffix_for(database) : ""));
+    cx_list_take(
+        env, cx_format("CX_SUFFIX=%s", has_dump ? restore_suffix_for(database)
+                                                : cx_json_text_or_empty(database, "next_suffix")));
     cx_list_add(env, "CX_STARTS_UNITS");
     cx_list_add(env, "CX_ONLY_NEW");
     cx_list_add(env, has_dump && json_is_true(json_object_get(database, "discards_old"))
@@ -106,6 +108,13 @@ bool restore_prepare_database(const cx_run *run, const restore_job *job, const c
 {
     return run_loader(run, job->config, database, "prepare", scratch, job->progress_kind, err) ||
            cx_wrap(err, "the database %s", cx_json_text_or_empty(database, "name"));
+}
+
+json_t *restore_make_database_suffix(int64_t wall_ms)
+{
+    CX_AUTO(cx_free) char *id = cx_backup_id(wall_ms, "x", "x", 0);
+
+    return json_stringn(id, strcspn(id, "Z") + 1);
 }
 
 const char *restore_suffix_for(const json_t *database)

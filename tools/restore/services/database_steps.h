@@ -15,7 +15,7 @@
 #include "services.h"
 
 /* `database` is {name, service, stream, server, suffix, discards_old}, as a restore's record has it. It has
- * `is_foreign` if its loader knows no steps, and `is_kept` after a look. */
+ * `is_foreign` if its loader knows no steps, `is_kept` after a look, and `next_suffix` for the copy that the step back makes. */
 
 bool restore_knows_steps(const json_t *stream);
 /* Appends such an item for each fetched dump that has a `load`. */
@@ -23,6 +23,7 @@ void restore_list_dumps(const restore_job *job, const char *scratch, json_t *dat
 /* Takes the step prepare, and sets `server`. */
 CX_MUST_CHECK bool restore_prepare_database(const cx_run *run, const restore_job *job,
                                             const char *scratch, json_t *database, cx_err *err);
+json_t *restore_make_database_suffix(int64_t wall_ms); /* new reference */
 /* Returns CX_SUFFIX for a load. It is empty if an earlier try has kept the state from before the restore. */
 const char *restore_suffix_for(const json_t *database);
 /* Takes one of the other steps. Only switch has `scratch`. IO: the database may be loaded in part. */

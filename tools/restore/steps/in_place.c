@@ -277,9 +277,7 @@ static void note_database(struct restore *restore, json_t *database, int64_t *wa
             return;
         }
     do {
-        CX_AUTO(cx_free) char *id = cx_backup_id(*wall_ms, "x", "x", 0);
-
-        json_object_set_new(database, "suffix", json_stringn(id, strcspn(id, "Z") + 1));
+        json_object_set_new(database, "suffix", restore_make_database_suffix(*wall_ms));
         *wall_ms -= 1000;
     } while (is_kept(restore, database));
     json_array_append(noted, database);
@@ -509,7 +507,8 @@ static bool tell_result(struct restore *restore, cx_err *err)
     for (size_t i = 0; i < restore->parts.count; i++)
         run->answer_no |= restore_part_is_lacking(&restore->parts.items[i]);
     if (restore->option.discard_old && run->answer_no)
-        cx_remark(run, "the old data is kept, because the restore has not brought all back");
+        cx_remark(run,
+                  "the old data is kept, because a site or check fails, or a part is not restored");
     else if (restore->option.discard_old && !run->dry_run && !discard_copies(restore, removed, err))
         return cx_wrap(err, "the data is restored");
     document = restore_tell_parts(&restore->parts);

@@ -194,7 +194,8 @@ static bool plan_job(const cx_run *run, const restore_options *option, restore_j
         return job->database.is_chosen
                    ? cx_hint(err, "for one table, load the database under another name with --as")
                : path != NULL || option->source.at != NULL
-                   ? cx_hint(err, "put quotes around a pattern, and around a day with its time")
+                   ? cx_hint(err, "write --path before each path, and quotes around a pattern or a "
+                                  "day with its time")
                    : cx_hint(
                          err,
                          "for a file, write --path before it; for a database, --database; for a "
@@ -349,6 +350,7 @@ static bool open_part(const cx_run *run, const cx_config *config, const restore_
 static bool search_database(const cx_run *run, const cx_config *config, restore_options option,
                             const cx_list *services, restore_part *part, cx_err *err)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer reasons = {0};
     const char *found = NULL;
 
     for (size_t i = 0; i < services->count; i++) {
@@ -363,6 +365,7 @@ static bool search_database(const cx_run *run, const cx_config *config, restore_
                        cx_hint(err, "choose one with --service; nothing was restored");
             found = option.service;
         } else if (err->code == CX_NOT_FOUND) {
+            cx_buffer_addf(&reasons, "; %s: %s", option.service, err->message);
             restore_part_close(tried);
         } else {
             return cx_wrap(err, "%s", option.service) ||
@@ -370,9 +373,8 @@ static bool search_database(const cx_run *run, const cx_config *config, restore_
                            "with --service, only that one's dump is read; nothing was restored");
         }
     }
-    return found != NULL ||
-           cx_fail(err, CX_NOT_FOUND, "no dump of that time has a database %s", option.database) ||
-           cx_hint(err, "with --service, the error lists its databases; nothing was restored");
+    return found != NULL || cx_fail(err, CX_NOT_FOUND, "no dump has a database %s%s",
+                                    option.database, (const char *)reasons.data);
 }
 
 bool restore_part_open(const cx_run *run, const cx_config *config, const restore_options *given,

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/io.h"
 #include "base/time.h"
@@ -137,12 +138,15 @@ static void remark_on_path(const cx_run *run, const restore_job *job, const json
 
     if (job->glob[0] == '*' && !job->is_literal)
         cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
-    if ((entry == NULL || entry->kind != CX_TAR_LINK) && job->present.fetched_bytes == 0 &&
+    if (job->earlier_job == NULL && (entry == NULL || entry->kind != CX_TAR_LINK) &&
+        job->present.fetched_bytes == 0 &&
         count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
         restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&
         json_object_size(job->added.sizes) + job->added.spared_count == 0)
-        cx_remark(run, "no file differed from this backup. If the damage is older, choose a time "
-                       "for --at with sudo caxton backup find");
+        cx_remark(run,
+                  "no file differed from this backup in /%s. If the damage is older, choose a time "
+                  "for --at with sudo caxton backup find",
+                  job->glob);
 }
 
 /* The result has the time of the newest backup. Another may be far older, such as that of a service whose backups fail. */
@@ -223,7 +227,7 @@ static bool is_excluded_by(const char *pattern, const char *path)
 }
 
 /* Tells whether a directory on the way to the path is a link. Whoever can change a link must not choose what root restores, so it is
- * only named. */
+ * only named. At an earlier time it may have led elsewhere, so then the link itself is. */
 static bool hint_at_real_path(const restore_job *job, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_format("/%s", job->backup->source.glob);
@@ -233,9 +237,17 @@ static bool hint_at_real_path(const restore_job *job, cx_err *err)
         return false;
 
     CX_AUTO(cx_free) char *target = cx_path_join(real, restore_name(path));
-    CX_AUTO(cx_free) char *command = restore_format_command(job, "--path", target);
+    struct stat info;
 
-    cx_hint(err, "the way there has a link: %s", command);
+    while (lstat(folder, &info) == 0 && !S_ISLNK(info.st_mode))
+        *strrchr(folder, '/') = '\0';
+
+    const bool is_dated = job->backup->source.options.at != NULL;
+    CX_AUTO(cx_free)
+    char *command = restore_format_command(job, "--path", is_dated ? folder : target);
+
+    cx_hint(err, "the way there has a link%s: %s",
+            is_dated ? ", which comes back with all that it led to then" : "", command);
     return true;
 }
 

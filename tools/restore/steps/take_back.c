@@ -162,9 +162,11 @@ static bool open_record(struct take_back *back, cx_err *err)
     if (way_back->claim_fd < 0 && !back->run->dry_run)
         return cx_fail(err, CX_PERMISSION, "the notes of this host's restores can't be used: %s",
                        back->outage.no_notes.message);
-    if (!restore_way_back_read(back->config, way_back->id, &way_back->record, err))
-        return err->code == CX_NOT_FOUND &&
-               cx_fail(err, CX_NOT_FOUND, "the restore %s is taken back already, or not known here",
+    if (!restore_way_back_read(back->config, way_back->id, &way_back->record, err) &&
+        err->code != CX_NOT_FOUND)
+        return false;
+    if (way_back->record == NULL || has_flag(way_back->record, "is_taken_back"))
+        return cx_fail(err, CX_NOT_FOUND, "the restore %s is taken back already, or not known here",
                        way_back->id);
     back->record = way_back->record;
     date_record(way_back);
@@ -224,7 +226,7 @@ static bool confirm_plan(struct take_back *back, const json_t *names, cx_err *er
         !restore_images_look_back(&back->images, &back->option, err))
         return false;
     restore_images_describe(&back->images, &plan);
-    cx_buffer_addf(&plan, "Files written since: %zu. They are kept.\n",
+    cx_buffer_addf(&plan, "What was written since is moved into a new copy. Files: %zu.\n",
                    json_object_size(back->changes.files));
     return restore_outage_confirm(&back->outage, (const char *)plan.data, err);
 }
@@ -297,15 +299,33 @@ static bool put_all_back(struct take_back *back, cx_err *err)
         return false;
     if (json_array_size(back->databases) > 0 && !switch_service(back, RESTORE_START_DATABASES, err))
         return false;
-    json_array_foreach (back->databases, at, database)
+    json_array_foreach (back->databases, at, database) {
+        /* The restore's own copy may be of this very second. */
+        json_object_set_new(database, "next_suffix",
+                            restore_make_database_suffix(cx_wall_ms() + 1000));
         if (!restore_take_step(back->run, back->config, database, "back", NULL, err))
             return false;
+    }
     /* A restore that was cut off may have left a database under its side name. */
     json_array_foreach (json_object_get(back->record, "databases"), at, database)
         if (json_object_get(back->record, "ended_ns") == NULL &&
             json_object_get(database, "server") != NULL)
             (void)!restore_take_step(back->run, back->config, database, "drop", NULL, err);
     return true;
+}
+
+/* The record stays only to own the databases that the take-back has replaced. */
+static bool end_record(struct take_back *back, cx_err *err)
+{
+    json_t *database;
+    size_t at;
+
+    json_array_foreach (back->databases, at, database)
+        json_object_set(database, "suffix", json_object_get(database, "next_suffix"));
+    json_object_update_new(
+        back->record, json_pack("{s:O, s:b}", "databases", back->databases, "is_taken_back", true));
+    return at > 0 ? restore_way_back_save(&back->outage.way_back, err)
+                  : restore_way_back_remove(back->config, back->outage.way_back.id, err);
 }
 
 static bool switch_back(struct take_back *back, cx_err *err)
@@ -337,8 +357,7 @@ static bool switch_back(struct take_back *back, cx_err *err)
     if (!switch_service(back, RESTORE_START, &failure))
         add_lack(back, "the service", failure.message);
     restore_discard_stages(&outage->way_back);
-    return restore_outage_end(outage, err) &&
-           restore_way_back_remove(back->config, outage->way_back.id, err) &&
+    return restore_outage_end(outage, err) && end_record(back, err) &&
            restore_images_discard(&back->images, NULL, err);
 }
 
