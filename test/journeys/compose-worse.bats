@@ -44,7 +44,7 @@ has_logged() {
     compgen -G "$MACHINES/node-1/var/lib/docker/volumes/shop_rows/_data.old-*/PG_VERSION"
 }
 
-@test "compose: a dump that does not load fails the drill, and its restore leaves the database as it was" {
+@test "compose: a dump that does not load fails the drill, and its restore is taken back" {
     shop_sql node-1 "CREATE TABLE broken (id int CHECK (current_setting('shop.open') = 'yes')); SET shop.open = yes; INSERT INTO broken VALUES (1)"
     run_timer cx-backup cx-backup-services
     back_up shop
@@ -55,8 +55,7 @@ has_logged() {
     wait_until 120 on node-1 bash -c '! docker volume ls --quiet | grep -v ^shop_' # the timer may drill, too
 
     run ! as_user node-1 'sudo cx-restore run --service shop'
-    on node-1 systemctl start compose-project@shop
-    wait_until 60 shop_sql node-1 'TABLE uploads'
+    as_user node-1 "$(grep -oP 'to take this restore back: \K[^"]+' <<<"$output")"
     assert_equal "$(shop_sql node-1 'TABLE uploads')" $'1\nlater'
 }
 
