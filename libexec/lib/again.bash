@@ -12,7 +12,6 @@ id_kind_of=([nodes]="node list" [without]="node list" [service]="service each" [
 # run_quietly WORD…: replaces this process.
 run_quietly() {
     [[ -z $scratch ]] || rm -rf "$scratch"
-    [[ ! -t 2 ]] || export CX_TERMINAL=yes # see can_ask
     exec cx-config exec --quiet-on-success -- "$BASH" "$script" "$@"
 }
 
@@ -116,8 +115,7 @@ take_ids() {
     for i in "${ids[@]}"; do
         [[ $1 != node ]] || is_id "$i" || give_up invalid "stdin has the address $i, but the name of a node is needed"
     done
-    # A person who has typed the pipeline is still asked before a change.
-    if [[ -t 2 || -n ${CX_TERMINAL-} ]] && (: </dev/tty) 2>/dev/null; then exec <>/dev/tty; else exec </dev/null; fi
+    if has_tty; then exec <>/dev/tty; else exec </dev/null; fi # for an editor, and for a person's own commands
     if [[ $2 == @(each|apart) && ${#ids[@]} != 1 ]] || [[ ${#ids[@]} == 0 && $dash_key != without ]]; then
         run_for_each "$([[ $2 == apart ]] && echo apart || echo each)" "${ids[@]}"
     fi

@@ -129,9 +129,9 @@ need_trusted_run() {
         "nothing was changed; run this on the host where it ran last, as the same user, or begin a new run. Or read its commands (caxton runs show $id --json) and make them yours: caxton runs fetch $id $(run_fact home) --allow-untrusted"
 }
 
-# confirm_commands: another person's commands run only when the caller has seen them. Unlike confirm, no terminal is no yes.
+# confirm_commands: another person's commands run only when the caller has seen them.
 confirm_commands() {
-    local reply other_signer
+    local other_signer
     other_signer=$(run_fact other_signer)
     [[ -n $other_signer ]] || return 0
     (
@@ -139,10 +139,7 @@ confirm_commands() {
         complain "run ${run_dir##*/}: $other_signer. It has these commands and parameters:"
         jq -ac -f "$lib/jq/run_commands.jq" "$run_dir/run.json" | sed 's/^{/  /; s/}$//' >&2
     )
-    ! ${option[yes]} && ! ${option[dry_run]} || return 0
-    can_ask || give_up permission "run ${run_dir##*/} has the commands of another person" "nothing was changed; read them, and add --yes"
-    ask "run them with your rights? [y/N] "
-    [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done"
+    confirm "run these commands of another person with your rights?"
 }
 
 # ---- beginning and end

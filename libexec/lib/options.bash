@@ -179,22 +179,29 @@ is_on_terminal() {
     [[ -t 1 ]] && is_for_people
 }
 
-# can_ask: true when a person at a terminal can answer `ask`.
+# has_tty: true when /dev/tty opens. It does not in a unit, nor under `su -c`, where stdin may still be a terminal.
+has_tty() {
+    (: </dev/tty) 2>/dev/null
+}
+
+# can_ask: true when a person at a terminal can answer `ask`, wherever stdin and the output lead.
 can_ask() {
     pause_ticker
-    [[ -t 0 && (-t 2 || -n ${CX_TERMINAL-}) ]]
+    [[ -t 0 ]] || has_tty
 }
 
-# use_terminal: for a subshell that talks to the person. --quiet-on-success holds stderr back, so it gets the terminal again.
+# use_terminal: makes the terminal stdin and stderr, if there is one. For a subshell that talks to the person.
 use_terminal() {
-    [[ -t 2 ]] || ! can_ask || if is_in_unit; then exec 2>&0; else exec 2>/dev/tty; fi
+    can_ask || return 0
+    [[ -t 0 ]] || exec <>/dev/tty
+    [[ -t 2 ]] || if has_tty; then exec 2>/dev/tty; else exec 2>&0; fi
 }
 
-# ask TEXT: sets reply to the line that the person types.
+# ask TEXT: sets reply to the line that the person types. Call it only if can_ask. The end of input gives an empty reply.
 ask() {
     (use_terminal && printf %s "$1" | fit >&2)
     ! is_in_unit || kill -USR1 "$(cut -d / -f 3 <<<"$CX_UNIT")"
-    read -r reply || { reply="" && echo >&2; } # the end of input is no yes
+    if [[ -t 0 ]]; then read -r reply; else read -r reply </dev/tty; fi || { reply="" && (use_terminal && echo >&2); }
 }
 
 # complain TEXT…: says on stderr why something has failed.

@@ -26,7 +26,7 @@ option+=([dry_run]=false [yes]=false [phase]="")
 
 # may_need_terminal: true when a person's own commands run on this host without root. Their sudo or ssh may ask for a password.
 may_need_terminal() {
-    [[ $EUID != 0 && (${!given[*]} == *_command* || -n ${CX_REMOTE-}${CX_SSH-}) ]] && (: </dev/tty) 2>/dev/null
+    [[ $EUID != 0 && (${!given[*]} == *_command* || -n ${CX_REMOTE-}${CX_SSH-}) ]] && has_tty
 }
 
 # run_in_unit: starts the script again, so that it outlives its terminal. Call it after parse_options, and before any lock.
@@ -34,6 +34,7 @@ run_in_unit() {
     ! is_dry_run && uses_systemd || return 0
     ! is_in_unit && ! may_need_terminal || return 0
     rm -rf "$scratch"
+    if ! ${option[yes]} && [[ ! -t 0 ]] && has_tty; then exec <>/dev/tty; fi # the unit has no /dev/tty, and asks on its stdin
     exec cx-runs exec -- "${0##*/}" "$BASH" "$script" "${script_arguments[@]}"
 }
 
@@ -43,11 +44,18 @@ allow_stop() { ! is_in_unit || [[ $(<"$CX_UNIT") != "$$" ]] || : >"$CX_UNIT"; }
 
 # ---- people
 
-# confirm QUESTION: asks a person at the terminal, and ends the script unless the answer is yes. With --yes, in a dry run and
-# without a terminal nobody is asked.
+# need_answer QUESTION: ends the script with 64 if `confirm` would find nobody to ask. For a script that changes something
+# before it can ask.
+need_answer() {
+    ${option[yes]} || is_dry_run || can_ask || give_up usage "there is no terminal to ask: $1" "add --yes"
+}
+
+# confirm QUESTION: asks the person at the terminal, and ends the script unless the answer is yes. With --yes and in a dry run
+# nobody is asked. Each question has a row in test/questions.txt.
 confirm() {
     local reply
-    ! ${option[yes]} && ! ${option[dry_run]} && can_ask || return 0
+    ! ${option[yes]} && ! is_dry_run || return 0
+    need_answer "$1"
     ask "$1 [y/N] "
     [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done"
 }

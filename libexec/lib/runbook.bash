@@ -469,7 +469,10 @@ finish() {
     else
         "$( ((status == 0)) && echo say || echo complain)" "$2${page:+; incident record: $page}"
     fi
-    [[ $1 != not_confirmed ]] || give_up busy "$2" "--yes agrees to all actions"
+    if [[ $1 == not_confirmed ]]; then
+        can_ask || give_up usage "$2" "add --yes, which agrees to all actions"
+        give_up busy "$2" "--yes agrees to all actions"
+    fi
     exit "$status"
 }
 

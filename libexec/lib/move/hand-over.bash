@@ -83,7 +83,7 @@ confirm_hand_over() {
     fi
     if [[ -n $strays ]]; then
         reason="these listen on a port, and no unit would start them, here or on the new server: $strays"
-        ${option[force]} || is_dry_run || { can_ask && ! ${option[yes]}; } ||
+        ${option[force]} || is_dry_run || ! ${option[yes]} ||
             give_up busy "$reason" "end them, or give each a unit; or --force ends them"
         say "$reason"
     fi
@@ -243,6 +243,7 @@ hand_over() {
     fi
     if has_code; then give_up busy "an --undo was interrupted" "finish it first: sudo caxton move --undo"; fi
     if [[ -n $note ]] && ! is_dry_run; then
+        need_answer "Hand over to the new server?"
         say "an earlier hand-over was interrupted, so everything is started again first"
         start_again
     fi

@@ -79,10 +79,8 @@ refuse_living_successor() {
     unless_forced busy "$message" "$hint. If it is off, and that is a cache or a stranger, add --force"
 }
 
-# confirm_take_back: silence is no proof, so a script must say --yes.
 confirm_take_back() {
     say "all that the new server has taken since the hand-over stays behind there: this server goes on with its own, older data"
-    ${option[yes]} || is_dry_run || can_ask || give_up usage "nobody has confirmed that the new server is switched off" "switch it off, and add --yes"
     confirm "Is the new server switched off, and shall ${option[node_id]} serve from here again?"
 }
 

@@ -57,7 +57,7 @@ choose_backup() {
 # restore_chosen OPTION…: runs cx-restore on the chosen backup. Its result is in $scratch/restore.json. A new host has nothing
 # better than the intact part of a damaged backup, so that is no failure here: report_losses names the rest.
 restore_chosen() {
-    answer cx-restore run "${backup_options[@]}" --partial --progress none "$@" >"$scratch/restore.json" 2>/dev/null && return
+    answer cx-restore run "${backup_options[@]}" --partial --progress none --yes "$@" >"$scratch/restore.json" 2>/dev/null && return
     [[ $(jq '.lost_count > 0' "$scratch/restore.json") == true ]] && : >"$scratch/reason"
 }
 
