@@ -6,6 +6,7 @@
 
 #include "base/io.h"
 #include "base/secret.h"
+#include "cli/ask.h"
 #include "seal/age_armor.h"
 
 enum { ADDED_LINE_ENDS_MAX = 4 }; /* bytes; each costs a try of the passphrase */
@@ -58,7 +59,7 @@ static bool is_decomposed(const char *text)
 
 static bool ask_passphrase(char **passphrase, cx_err *err)
 {
-    char *typed = isatty(STDIN_FILENO) ? getpass("passphrase of the kit: ") : NULL;
+    char *typed = cx_can_ask() ? getpass("passphrase of the kit: ") : NULL;
 
     if (typed == NULL)
         return cx_fail(err, CX_USAGE, "the kit's passphrase is missing") ||

@@ -1,12 +1,12 @@
 /* The file and the passphrase of a new kit: part of kit.h. */
 #include <libgen.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "cli/ask.h"
 #include "command/kit_keys.h"
 #include "config/settings.h"
 #include "kit.h"
@@ -18,8 +18,6 @@ bool kit_choose_output(const char **path, cx_err *err)
 {
     if (*path != NULL)
         return true;
-    if (!isatty(STDIN_FILENO))
-        return cx_fail(err, CX_USAGE, "kit: --output is missing");
     *path = "recovery-kit.age";
     return !cx_exists(*path) || cx_fail(err, CX_USAGE, "%s exists", *path) ||
            cx_hint(err, "--output %s replaces it", *path);
@@ -29,7 +27,7 @@ bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase, c
 {
     CX_AUTO(cx_free_secret) char *again = NULL;
 
-    if (path == NULL && isatty(STDIN_FILENO))
+    if (path == NULL && cx_can_ask())
         cx_remark(run, "choose a passphrase for the new kit");
     if (!cx_kit_read_passphrase(path, passphrase, NULL, err))
         return false;
@@ -48,15 +46,13 @@ bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase, c
 
 bool kit_may_retire(const char *made_at)
 {
-    char reply[16];
+    CX_AUTO(cx_free)
+    char *question =
+        cx_format("The backups can be encrypted for only %d kits. Retire the oldest, of %.10s?\n"
+                  "It then opens only the backups made until now. All other kits keep working.",
+                  CX_SETTINGS_RECOVERY_MAX, made_at);
 
-    if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
-        return false;
-    fprintf(stderr,
-            "The backups can be encrypted for only %d kits. Retire the oldest, of %.10s?\n"
-            "It then opens only the backups made until now. All other kits keep working. [Y/n] ",
-            CX_SETTINGS_RECOVERY_MAX, made_at);
-    return fgets(reply, sizeof reply, stdin) != NULL && strspn(reply, "yY\n") > 0;
+    return cx_ask(question, true);
 }
 
 void kit_give_to_caller(const char *path)

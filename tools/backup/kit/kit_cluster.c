@@ -160,7 +160,7 @@ static bool make_room(const json_t *recovery, kit_cluster *cluster, cx_err *err)
     if (json_array_size(recovery) < CX_SETTINGS_RECOVERY_MAX)
         return true;
     if (!kit_may_retire(cx_json_text_or_empty(oldest, "made_at")))
-        return cx_fail(err, CX_TOO_LARGE, "the backups are encrypted for %d kits already",
+        return cx_fail(err, CX_USAGE, "the backups are encrypted for %d kits already",
                        CX_SETTINGS_RECOVERY_MAX) ||
                cx_hint(err, "on a terminal, `sudo caxton backup kit` offers to retire the oldest. "
                             "--from KIT renews that kit, and --retire-old retires all");

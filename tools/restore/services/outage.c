@@ -2,25 +2,17 @@
 
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
-#include <strings.h>
 #include <unistd.h>
 
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
-#include "cli/terminal.h"
+#include "cli/ask.h"
 #include "service/notes.h"
 #include "service/restores.h"
 
-enum {
-    QUIET_MS = 15 * 60 * 1000,
-    ANSWER_SIZE = 64,
-    LOCK_MS = 60 * 1000,
-    BACKUP_MS = 60 * 60 * 1000,
-    LOOK_MS = 500
-};
+enum { QUIET_MS = 15 * 60 * 1000, LOCK_MS = 60 * 1000, BACKUP_MS = 60 * 60 * 1000, LOOK_MS = 500 };
 
 static const cx_config *config_of(const restore_outage *outage)
 {
@@ -105,7 +97,7 @@ bool restore_outage_open(restore_outage *outage, const char *id, const char *com
     size_t at;
 
     catch_hangup();
-    outage->is_asked &= !outage->run->dry_run && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+    outage->is_asked &= !outage->run->dry_run && cx_can_ask();
     outage->users = json_array();
     outage->idle = json_array();
     outage->locks = json_array();
@@ -217,8 +209,7 @@ bool restore_outage_allow(const restore_outage *outage, const char *reason, cx_e
 
 bool restore_outage_confirm(const restore_outage *outage, const char *plan, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0}, fitted = {0};
-    char answer[ANSWER_SIZE] = "";
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     const json_t *user;
     size_t at;
 
@@ -232,12 +223,8 @@ bool restore_outage_confirm(const restore_outage *outage, const char *plan, cx_e
         cx_add_for_people(&text, cx_json_text_or_empty(user, "name"));
         cx_buffer_add_text(&text, "\n");
     }
-    cx_add_fitted(&fitted, (const char *)text.data, cx_terminal_columns(STDERR_FILENO));
-    fprintf(stderr, "%sGo on? [y/N] ", (const char *)fitted.data);
-    if (fgets(answer, sizeof answer, stdin) == NULL)
-        fputc('\n', stderr);
-    answer[strcspn(answer, " \r\n")] = '\0';
-    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0 ||
+    cx_buffer_add_text(&text, "Go on?");
+    return cx_ask((const char *)text.data, false) ||
            cx_fail(err, CX_BUSY, "not confirmed: nothing was changed");
 }
 
