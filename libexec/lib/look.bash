@@ -25,7 +25,7 @@ decide_turn() {
     if [[ -n $run_dir && -e $run_dir/journal.ndjson ]]; then journal_file=$run_dir/journal.ndjson; fi
     if [[ -e $scratch/verdict ]]; then last=$scratch/verdict; fi
     decision=$(jq -sc -f "$lib/jq/turn.jq" --arg question "$1" --arg node "$node" --arg parts "$parts" --arg service "${option[service]-}" \
-        --arg phase "$phase" --arg to "${option[to]-}" --arg canary "${option[canary]-}" --arg job "${CX_JOB-}" \
+        --arg phase "$phase" --arg to "${option[to]-}" --arg canary "${option[canary]-}" --arg job "${CX_JOB-}" --arg mark "$drain_mark" \
         --argjson is_single "$is_single_turn" --rawfile lines "$journal_file" --slurpfile last "$last" --args "${order[@]}") || return
     echo "$decision" >"$scratch/verdict"
 }

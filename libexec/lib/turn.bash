@@ -155,7 +155,7 @@ drain_copies() {
     local name names result
     names=$(in_drain_order "$1")
     for name in $names; do
-        if result=$(service_step "$node" drain "$name" "$(drain_seconds)"); then
+        if result=$(service_step "$node" drain "$name" "$(drain_seconds)" ${drain_mark:+--run "$drain_mark"}); then
             [[ $result != *closed_connections* ]] || say "$node: closed $(jq .closed_connections <<<"$result") connections that were still open"
             [[ $parts == host ]] || detail=$result
         else

@@ -83,6 +83,7 @@ export -n drain_options
 
 export -n parts=node           # of a host, that a turn takes out of service: node, service or host
 export -n is_single_turn=false # the run has only the turn of one host, and needs no healthy cluster
+export -n drain_mark=""        # such a run marks its drains with this word, and leaves copies alone that are out without it
 export -n awaits_turn=false    # a host waits for the others; a failure now leaves nothing to undo
 order=()                       # the nodes that get a turn
 copies=()                      # all nodes that have the parts, also those that --nodes leaves alone

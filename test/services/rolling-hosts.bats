@@ -136,24 +136,28 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     run -1 grep resume:db@3 "$state/log"
 }
 
-# bats test_tags=night
-@test "maintenance mode drains the services only with --services, and not while another copy is down" {
+@test "maintenance mode drains the services unless another copy is down, and its exit resumes only those" {
     has_published() { cx-config services --all | jq -e '[.services[] | select(.node_id == "node-2")] | length == 2'; }
     wait_until 30 has_published
     run -0 --separate-stderr caxton drain enter node-2 --dry-run
     assert_json .still_serving '["db","web"]'
-    [[ $stderr == *"db, web"*"mode enter node-2 --services"* ]]
-    run -0 --separate-stderr caxton maintenance mode enter node-2
-    assert_equal "$(grep -c 'db, web.*mode enter node-2 --services' <<<"$stderr")" 1
+    caxton maintenance mode enter node-2 --no-services --yes
     caxton maintenance mode exit node-2
     touch "$state/node-3/db.down"
-    run -1 caxton maintenance mode enter node-2 --services --health-timeout 1s
+    run -1 caxton maintenance mode enter node-2 --health-timeout 1s --yes
     assert_log
     rm "$state/node-3/db.down"
 
-    run -0 caxton maintenance mode enter node-2 --services
-    refute_output --partial "still get traffic"
+    caxton maintenance mode enter node-2 --yes
     assert_log drain:{web,db}@2
+    caxton maintenance mode exit node-2
+    assert_log drain:{web,db}@2 resume:{db,web}@2
+
+    : >"$state/log"
+    local-cluster exec node-2 -- caxton service drain web
+    caxton maintenance mode enter node-2 --yes
+    caxton maintenance mode exit node-2
+    assert_log drain:{web,db}@2 resume:db@2
     caxton maintenance mode exit node-2 --services
     assert_log drain:{web,db}@2 resume:{db,web}@2
 }

@@ -229,7 +229,7 @@ static void note_serving(const cx_run *run, cx_api *api, const cx_api_node *node
     if (text.size > 0 && (run->table || !run->is_format_given))
         cx_remark(run,
                   "%s: these services still get traffic: %s. To drain them, too: sudo caxton "
-                  "maintenance mode enter %s --services",
+                  "maintenance mode enter %s",
                   cx_api_node_name(node), (const char *)text.data,
                   cx_json_text_or_empty(document, "node_id"));
 }

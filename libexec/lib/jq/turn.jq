@@ -7,6 +7,7 @@
 #   node        whose turn it is; "": the next one's
 #   parts, service, to, canary, order, phase, journal     of the run
 #   is_single   the run has only this turn, which takes all copies of the host
+#   mark        if not empty: of the copies that are out, only those whose `drained_by` has this word are the run's
 #   by_person   no timer or job has begun the run
 #   hosts       their answers: {node_id, services: [{service, state, problem, critical, primary, incident}]}, or {node_id, problem}
 #   published   the same from their nodes (published_hosts.jq)
@@ -62,7 +63,8 @@ def complete_host($in):
     | if .services == null then . else .services |= map(
           .service as $service
           | . + {node_id: $node, id: "\($node)/\($service)"}
-          | .is_ours = ($in.is_single or ($service | IN($in.service, $progress.drained[])))
+          | .is_ours = (if ($in.mark // "") != "" and is_out and has("drained_by") then .drained_by == $in.mark
+                        else $in.is_single or ($service | IN($in.service, $progress.drained[])) end)
           | add_age($in; first($published.services[]? | select(.service == $service)) // {})) end;
 
 def host($node): first(.hosts[] | select(.node_id == $node)) // {};
@@ -214,6 +216,7 @@ def own:
     | {has_answered: ($host != {} and $host.problem == null),
        has_rebooted: ($host.has_rebooted == true),
        is_drained: all($copies[]; .state == "drained"),
+       takes_mark: any($copies[]; has("drained_by")),
        has_primary: any($copies[]; .primary),
        may_serve: all($copies[]; .state == null or serves),
        problem: ([$copies[] | select(.problem) | "\(.service): \(.problem)"] | join("; ")),

@@ -40,7 +40,7 @@ struct kit_options {
 
 static const cx_option kit_options[] = {
     {"output", CX_TEXT(struct kit_options, output), "FILE", NULL,
-     "the kit; default on a terminal: recovery-kit.age, unless that exists"},
+     "the kit; default: recovery-kit.age, unless that exists"},
     {"passphrase-file", CX_TEXT(struct kit_options, passphrase_file), "FILE", NULL,
      "file with the kit's passphrase in its first line; at least 8 bytes; default: ask twice"},
     {"identity", CX_TEXT(struct kit_options, identity), "FILE", NULL,
