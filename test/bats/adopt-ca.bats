@@ -36,7 +36,7 @@ is_adopted() {
 @test "adopt-ca: moves the CA, closes it to the nodes' user, keeps the old path, writes the timers again" {
     earlier
     cx-backup keygen --output "$etc/backup" --quiet >/dev/null
-    schedule --systemd --output "$timers" --user nobody >/dev/null
+    schedule --yes --systemd --output "$timers" --user nobody >/dev/null
     grep -qx User=nobody "$timers/cx-renew.service"
     run --separate-stderr adopt --dry-run
     assert_json .changed true

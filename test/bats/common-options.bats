@@ -84,21 +84,21 @@ assert_last() {
 
 @test "changed is true for the first run and for its dry run, and false for the second" {
     local line words
-    for line in "maintenance mode enter node-2" "maintenance mode exit node-2" "service drain shop" "service resume shop" \
-        "maintenance schedule --cron --output $TMPDIR" "edit files/b --from /etc/passwd"; do
+    for line in "maintenance mode enter node-2 --yes" "maintenance mode exit node-2" "service drain shop" "service resume shop" \
+        "maintenance schedule --cron --output $TMPDIR --yes" "edit files/b --from /etc/passwd"; do
         read -ra words <<<"$line"
         assert_equal "$line: $(for more in --dry-run --json --json --dry-run; do
             { caxton "${words[@]}" "$more" || echo "{}"; } | tail -n 1 | jq .changed
         done | xargs)" "$line: true true false false"
     done
-    run --separate-stderr caxton security rotate-certs --nodes node-2 --validity 10d
+    run --separate-stderr caxton security rotate-certs --yes --nodes node-2 --validity 10d
     assert_last .changed true
     validate_schema --lines procedure-record
     for words in true false; do
         run --separate-stderr caxton runbook certificate-expiry node-2 --yes
         assert_last '[.status, .changed]' "[\"done\",$words]"
     done
-    run --separate-stderr caxton security rotate-certs --before-expiry 30d
+    run --separate-stderr caxton security rotate-certs --yes --before-expiry 30d
     assert_last .changed false
     run --separate-stderr caxton security rotate-certs --resume
     assert_last .changed false
@@ -218,13 +218,13 @@ assert_last() {
     assert_last '[.status, .changed, .detail.ids]' '["done",false,["node-1","node-2","node-3"]]'
     validate_schema --lines procedure-record
 
-    run --separate-stderr caxton maintenance mode enter - < <(jq '.members[1]' "$TMPDIR/members")
+    run --separate-stderr caxton maintenance mode enter --yes - < <(jq '.members[1]' "$TMPDIR/members")
     assert_last .changed true
     run --separate-stderr caxton maintenance mode exit - <<<'"node-2" "nobody" "node-3"'
     assert_failure
     assert_last '[.status, .changed, .detail.failed]' '["failed",true,["nobody"]]'
 
-    run --separate-stderr caxton rolling-run --nodes - -- true < <(jq -c '.members[1:][]' "$TMPDIR/members")
+    run --separate-stderr caxton rolling-run --yes --nodes - -- true < <(jq -c '.members[1:][]' "$TMPDIR/members")
     assert_success
     assert_equal "$(jq -r 'select(.step == "node").node_id' <<<"$output" | xargs)" "node-2 node-3"
     run --separate-stderr caxton on-node - -- echo a <"$TMPDIR/members"

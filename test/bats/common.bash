@@ -62,6 +62,13 @@ share_programs() {
     PATH=$1/build:$1/libexec:$PATH
 }
 
+# add_yes: copies lines of a page or a hint, and gives --yes to each procedure that would ask. A test has no terminal.
+add_yes() {
+    local words='rolling-(restart|run|upgrade)|security (rotate-ca|rotate-certs|move-ca)|remove-node|reset|service discover'
+    words+='|maintenance (mode enter|patch|schedule)|recover --take-over|move --(hand-over|undo)'
+    sed -E "s/caxton ($words)\b/& --yes/g"
+}
+
 # ---- time
 
 export CX_TEST_PROCESSORS=${CX_TEST_PROCESSORS:-$(nproc)}

@@ -43,7 +43,7 @@ check_says() {
     assert_json '[.services[] | [.name, (.description / "\n")[0]]]' \
         '[["nginx-node-1","hosts: [node-1]"],["nginx-node-2","hosts: [node-2]"],["postfix","hosts: [node-1]"],["redis","hosts: [node-2]"]]'
     discover --add
-    assert_failure 75
+    assert_failure 64
     cx-config pull settings
     [[ ! -e settings/services/redis.yaml ]]
 }

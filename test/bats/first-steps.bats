@@ -212,7 +212,7 @@ blocks_of() {
             kill_host node-3
             wait_until 60 gone
         fi
-        run --separate-stderr on node-1 bash -ec "cd && ${block//sudo /}" </dev/null # on-node would read the other blocks
+        run --separate-stderr on node-1 bash -ec "cd && $(add_yes <<<"${block//sudo /}")" </dev/null # on-node would read the other blocks
         assert_success
         # From a host that is no node, with eve's certificate; it is revoked next.
         [[ $block != *"--operator eve --role"* ]] || eve_works

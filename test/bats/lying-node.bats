@@ -114,7 +114,7 @@ all_procedures_survive() {
     local period
     survives caxton status
     survives caxton health all
-    survives caxton maintenance mode enter node-3 --duration 1m --yes
+    survives caxton maintenance mode enter node-3 --duration 1m --yes --health-timeout 2s
     survives caxton maintenance mode status node-3
     survives caxton maintenance mode exit node-3 --yes --health-timeout 2s
     survives caxton maintenance patch --now --dry-run

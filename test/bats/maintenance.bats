@@ -353,7 +353,7 @@ next_review_has() {
 @test "maintenance-mode: in, with what is allowed, and out again, each step read back" {
     run --separate-stderr maintenance-mode enter --duration 0s
     assert_error usage
-    run --separate-stderr maintenance-mode enter --duration 1h --allow restart --reason 'new disk' --force
+    run --separate-stderr maintenance-mode enter --yes --duration 1h --allow restart --reason 'new disk' --force
     assert_success
     validate_schema --lines procedure-record
     assert_equal "$(jq -sc '[.[] | select(.status == "ok") | .step]' <<<"$output")" \

@@ -43,7 +43,7 @@ local-cluster exec "\$@" || exit
 [[ \$* != *"--hand-over $1"* ]] || exit 69
 END
     chmod +x remote
-    run ! on 2 env CX_REMOTE="$PWD/remote" caxton security move-ca
+    run ! on 2 env CX_REMOTE="$PWD/remote" caxton security move-ca --yes
 }
 
 @test "the CA moves to another host, and hosts, tokens and a workstation follow" {
@@ -52,7 +52,7 @@ END
     local-cluster kill node-3
     wait_until 30 eval 'on 2 cx-gossip members --status alive | jq -e ".count == 2"'
 
-    run --separate-stderr on 2 caxton security move-ca
+    run --separate-stderr on 2 caxton security move-ca --yes
     assert_success
     validate_schema --lines procedure-record
     last_detail
@@ -94,13 +94,13 @@ END
     assert_json '[.changed, .from]' '[true,"node-1"]'
     mkdir bin
     ln -s /bin/false bin/ssh
-    run --separate-stderr on 2 env PATH="$PWD/bin:$PATH" CX_CERT_DIR="$PWD/bob" caxton security move-ca
+    run --separate-stderr on 2 env PATH="$PWD/bin:$PATH" CX_CERT_DIR="$PWD/bob" caxton security move-ca --yes
     assert_equal "$status" 69
-    run --separate-stderr on 1 env CX_SSH=false caxton security move-ca node-2
+    run --separate-stderr on 1 env CX_SSH=false caxton security move-ca --yes node-2
     [[ $status == 69 && $stderr == *"on node-2: sudo caxton security move-ca"* ]]
     assert_equal "$(keys && cat c/node-*/etc/config.yaml)" "$before"
 
-    on 2 env CX_CERT_DIR="$PWD/bob" caxton security move-ca --kit "$PWD/kit.age" --passphrase-file "$PWD/passphrase"
+    on 2 env CX_CERT_DIR="$PWD/bob" caxton security move-ca --yes --kit "$PWD/kit.age" --passphrase-file "$PWD/passphrase"
     assert_equal "$(keys)" c/node-2/ca/ca.key
     # A tool such as Ansible runs the first host's bootstrap again.
     on 1 caxton bootstrap --seeds "$CX_NETWORK.11:7946,$CX_NETWORK.12:7946" --advertise-addr "$CX_NETWORK.11:7946"
@@ -116,20 +116,20 @@ END
     [[ $(keys) == *ca.key.leaving*ca.key.arriving && "$(keys) " != *"ca.key "* ]]
 
     # The copy on node-2 lacks what the CA does after the cancellation, and must not be used.
-    on 1 caxton security move-ca
+    on 1 caxton security move-ca --yes
     on 1 cx-ca issue --operator dave --role viewer --output "$PWD/dave"
-    on 2 caxton security move-ca
+    on 2 caxton security move-ca --yes
     assert_equal "$(keys)" c/node-2/ca/ca.key
     [[ $(on 2 cx-ca list) == *operator/dave* ]]
 
-    on 3 caxton security move-ca
+    on 3 caxton security move-ca --yes
     move_until delete after
     assert_equal "$(keys)" c/node-2/ca/ca.key.arriving
-    on 2 caxton security move-ca
+    on 2 caxton security move-ca --yes
     assert_equal "$(keys)" c/node-2/ca/ca.key
     on 2 cx-ca audit verify
     renews 3
-    run --separate-stderr on 2 caxton security move-ca
+    run --separate-stderr on 2 caxton security move-ca --yes
     last_detail
     assert_json .changed false
 }

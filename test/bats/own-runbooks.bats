@@ -137,7 +137,7 @@ copy_from_last_release() {
     run -0 './100% mine' --help
     assert_output --regexp '^mine NODE: tidies up.*--yes'
     runbook planned 0 './100% mine' node-2 --dry-run
-    runbook not_confirmed 75 './100% mine' node-2
+    runbook not_confirmed 64 './100% mine' node-2
     [[ ! -e order ]]
     runbook not_ended 1 './100% mine' node-2 --yes --recover-timeout 1s
     rm stubborn order

@@ -37,11 +37,11 @@ offer() {
     offer shop
     run --separate-stderr caxton maintenance patch
     assert_json '[.status, .changed]' '["skipped",false]'
-    caxton maintenance schedule --cron --output "$apt" >/dev/null
+    caxton maintenance schedule --yes --cron --output "$apt" >/dev/null
     run -1 grep '/patch ' "$apt/cx-timers"
 
     policy '{time: "03:00"}'
-    caxton maintenance schedule --cron --output "$apt" >/dev/null
+    caxton maintenance schedule --yes --cron --output "$apt" >/dev/null
     grep '^\* \* \* \* \* root .*/patch ' "$apt/cx-timers"
     run --separate-stderr cx-config policy maintenance --json
     validate_schema cx-config-policy-maintenance
@@ -129,12 +129,12 @@ is_free_to_go() {
 @test "what stays behind is named, and a mirror that is down is no good news" {
     offer held hold
     policy '{time: "03:00", reboot: never}'
-    run --separate-stderr -0 caxton maintenance patch --now
+    run --separate-stderr -0 caxton maintenance patch --now --yes
     assert_output --partial "held: held"
     run --separate-stderr -0 caxton maintenance patch --dry-run
     assert_output --partial "apt-mark unhold"
     rm -r "$apt/repository"
-    run --separate-stderr -1 caxton maintenance patch --now
+    run --separate-stderr -1 caxton maintenance patch --now --yes
     assert_json '[.status, (.detail | contains("apt-get update"))]' '["failed",true]'
 }
 
@@ -169,10 +169,10 @@ is_free_to_go() {
 @test "a hook that fails stops the turn; a host that has missed its dismissal goes back by its timer" {
     publish shop 1 && install_packages shop && publish shop 2
     policy "{time: \"$(date -d '5 hours' +%R)\", reboot: never, before: [/bin/sh, -c, 'echo no snapshot; exit 3']}"
-    run -1 caxton maintenance patch --now
+    run -1 caxton maintenance patch --now --yes
     assert_output --partial "patching.before: exit status 3: no snapshot"
     assert_equal "$(package_state shop), $(cx-drain status node-1 | jq -r .state)" "1 installed, active"
-    caxton maintenance patch --dismiss
+    caxton maintenance patch --dismiss --yes
 
     cx-drain enter node-1
     echo some-run >"$dir/node-1/data-services/.patch/out"
@@ -197,15 +197,15 @@ is_free_to_go() {
 
     text=bad publish shop 3 && apt-get update -qq
     wait_until 30 is_free_to_go
-    run -1 env -u CX_CERT_DIR caxton maintenance patch --now
+    run -1 env -u CX_CERT_DIR caxton maintenance patch --now --yes
     assert_equal "$(caxton service status shop | jq -r .state) $(cx-drain status node-1 | jq -r .state)" "drained active"
     assert_equal "$(caxton service status reports | jq -r .state)" active
     text=good publish shop 4
-    run -75 caxton maintenance patch --now
+    run -75 caxton maintenance patch --now --yes
     assert_output --partial "patching has failed on node-1"
 
     echo good >"$apt/shop"
-    run -0 caxton maintenance patch --dismiss
+    run -0 caxton maintenance patch --dismiss --yes
     assert_equal "$(caxton service status shop | jq -r .state)" active
     run --separate-stderr caxton runs patch
     assert_json '.runs[:3] | map(.status)' '["ok","failed","ok"]'
@@ -232,31 +232,31 @@ publish_shop() {
     rm -rf "$dir/node-1/etc/services"
     start_daemon checks cx-health run-checks
     policy '{time: "03:00", reboot: never, watch: 0s}'
-    run -66 caxton maintenance patch --rollback
+    run -66 caxton maintenance patch --rollback --yes
     postinst=false publish_shop 2 "Depends: part" && publish part 1 "Breaks: shop (<< 2)" && publish linux-image-test 2
     apt-get update -qq
     wait_until 30 is_free_to_go
-    run -1 caxton maintenance patch --now
+    run -1 caxton maintenance patch --now --yes
     assert_output --partial 'updated shop (`sudo caxton maintenance patch --rollback`'
     postinst=false publish_shop 3 "Depends: part"
     run -1 caxton maintenance patch --resume
     caxton maintenance patch --rollback --dry-run
     assert_equal "$(package_state shop)" "3 half-configured"
 
-    caxton maintenance patch --rollback
+    caxton maintenance patch --rollback --yes
 
     assert_equal "$(package_state shop), $(package_state linux-image-test), $(apt-mark showhold), $(apt-mark showauto)" "1 installed, 2 installed, shop, shop"
     assert_equal "$(cat "$apt"/{shop,etc/changed,shop.theirs,etc/plain,usr/lib/code} | xargs)" "mine mine 1 1 1"
     [[ ! -e $apt/part ]]
 
     publish_shop 4 && apt-mark unhold shop
-    caxton maintenance patch --now
+    caxton maintenance patch --now --yes
     assert_equal "$(cat "$apt"/etc/{changed,plain} | xargs)" "mine 4"
 
     publish plugin 1 "Depends: shop (>= 4)" && install_packages plugin
-    run -1 caxton maintenance patch --rollback
+    run -1 caxton maintenance patch --rollback --yes
     assert_equal "$(package_state shop), $(package_state plugin)" "4 installed, 1 installed"
-    caxton maintenance patch --dismiss
+    caxton maintenance patch --dismiss --yes
 }
 
 # update_shop: a turn takes it from version 1, whose script runs $apt/script once that exists, to version 2.
@@ -268,7 +268,7 @@ update_shop() {
     start_daemon checks cx-health run-checks
     publish shop 2 && apt-get update -qq
     wait_until 30 is_free_to_go
-    caxton maintenance patch --now
+    caxton maintenance patch --now --yes
 }
 
 newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
@@ -277,7 +277,7 @@ newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
     local id
     update_shop
     echo false >"$apt/script"
-    run -1 caxton maintenance patch --rollback
+    run -1 caxton maintenance patch --rollback --yes
     assert_output --partial "error processing package shop"
     assert_equal "$(package_state shop), $(apt-mark showhold), $(apt-mark showauto)" "1 half-configured, shop, shop"
     read -r id _ < <(newest_run)
@@ -292,7 +292,7 @@ newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
     local run
     update_shop
     echo "kill -9 \$(cut -d ' ' -f 1 \"\$(ls -d '$(cx-runs journal place --raw)'/patch/*/pid | tail -n 1)\")" >"$apt/script"
-    run ! caxton maintenance patch --rollback
+    run ! caxton maintenance patch --rollback --yes
     rm "$apt/script"
     run=$(find "$(cx-runs journal place --raw)/patch" -name run.json | sort | tail -n 1)
     jq -ce 'select(.to == "earlier") | del(.to)' "$run" >"$apt/run.json"
@@ -311,15 +311,15 @@ newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
     start_daemon checks cx-health run-checks
     publish shop 2 && apt-get update -qq
     wait_until 30 is_free_to_go
-    caxton maintenance patch --now
+    caxton maintenance patch --now --yes
     publish linux-image-test 2
-    caxton maintenance patch --now
+    caxton maintenance patch --now --yes
     publish other 2
     policy '{time: "03:00", reboot: never, watch: 0s, before: [/bin/false]}'
-    run -1 caxton maintenance patch --now
+    run -1 caxton maintenance patch --now --yes
     refute_output --partial "updated shop"
 
-    caxton maintenance patch --rollback
+    caxton maintenance patch --rollback --yes
 
     assert_equal "$(package_state shop), $(package_state linux-image-test), $(apt-mark showhold)" "1 installed, 2 installed, shop"
 }
@@ -330,9 +330,9 @@ newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }
     start_daemon checks cx-health run-checks
     apt-get update -qq
     wait_until 30 is_free_to_go
-    caxton maintenance patch --now
+    caxton maintenance patch --now --yes
     assert_equal "$(package_state shop)" "2 installed"
-    run -66 caxton maintenance patch --rollback
+    run -66 caxton maintenance patch --rollback --yes
 }
 
 @test "only enabled daemons may restart, and none that the host's sessions, network or containers depend on" {

@@ -35,8 +35,8 @@ script_jq() {
     mkdir -p "$CX_CLUSTER_DIR/node-1/etc/services"
     echo "user: $(id -un)" >"$CX_CLUSTER_DIR/node-1/etc/services/shop.yaml"
 
-    caxton rolling-run --service shop -- touch "$BATS_TEST_TMPDIR"/{first,last}
-    caxton rolling-run --service shop -- sh -c 'printf "%s\0" "$@" >"$0"' "$BATS_TEST_TMPDIR/words" "${words[@]}"
+    caxton rolling-run --yes --service shop -- touch "$BATS_TEST_TMPDIR"/{first,last}
+    caxton rolling-run --yes --service shop -- sh -c 'printf "%s\0" "$@" >"$0"' "$BATS_TEST_TMPDIR/words" "${words[@]}"
 
     [[ -e $BATS_TEST_TMPDIR/last ]]
     cmp "$BATS_TEST_TMPDIR/words" <(printf '%s\0' "${words[@]}")

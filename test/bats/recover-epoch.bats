@@ -180,7 +180,7 @@ lose_one_of_two() {
 
 # has_taken_over [OPTION…]
 has_taken_over() {
-    on "$survivor" caxton recover --take-over "$@" >records
+    on "$survivor" caxton recover --take-over --yes "$@" >records
     tail -n 1 records | jq -e --arg lost "node-$lost" '.status == "done" and .detail.changed and .detail.lost == [$lost]'
     on "$survivor" cx-gossip status | jq -e '.partition == "majority" and .expected == 1'
     (($(epoch_of "$survivor") > 0))
@@ -228,7 +228,7 @@ is_shown_as_lost() {
     run ! on 1 cx-gossip remove node-2 --lost
     on 1 cx-lock list | jq -e '.expected == 2'
     lose 2
-    on 1 take-over >/dev/null
+    on 1 take-over --yes >/dev/null
     is_shown_as_lost 1 2
     # Gossip saves its members a moment later. After a kill before that, node-2 is critical as one that does not answer.
     wait_until 20 grep '^gone: node-2 ' c/node-1/data/gossip.state
@@ -255,7 +255,7 @@ is_shown_as_lost() {
     lose 2
     on 1 take-over --dry-run
     [[ -z $(find c/node-1/etc -name 'config.yaml.*') && $(on 1 cx-ca list --all) != *'"revoked"'* ]]
-    start_daemon takeover local-cluster exec 1 -- take-over
+    start_daemon takeover local-cluster exec 1 -- take-over --yes
     wait_until 60 grep -q '"forget_nodes","status":"started"' takeover.log
     kill -KILL -- "-$daemon_pid"
     lost=2 survivor=1

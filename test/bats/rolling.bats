@@ -29,7 +29,7 @@ node_id: node-1
 log_dir: $BATS_TEST_TMPDIR/log
 CONFIG
     cluster 0.1.0 0.1.0 0.1.0
-    quick=(--upgrade-command fake-upgrade --canary-duration 300ms --batch-delay 0s --start-timeout 2s --health-timeout 2s)
+    quick=(--yes --upgrade-command fake-upgrade --canary-duration 300ms --batch-delay 0s --start-timeout 2s --health-timeout 2s)
 }
 
 # cluster VERSION…: node-1, node-2, …, all well.
@@ -224,7 +224,7 @@ journal() {
 
         [[ $stderr == *"node-2: worse since its change"* ]]
         assert_equal "$(jq -c '[.nodes["node-1", "node-3"].upgrades]' "$FAKE/cluster.json")" '[0,0]'
-        run -0 rolling-upgrade --rollback
+        run -0 rolling-upgrade --yes --rollback
         assert_equal "$(versions) $(states)" "0.1.0 0.1.0 0.1.0 active"
     done
 }
@@ -233,7 +233,7 @@ journal() {
 @test "restart: --resume does not excuse the unit that the run has broken; a journal without a baseline resumes" {
     set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "ok"}],
         host_after: [{name: "failed_units", status: "warning", parts: ["new.service"]}]}'
-    run -1 rolling-restart --restart-command 'CX_TO_VERSION=0.1.0 fake-upgrade' --health-timeout 1s
+    run -1 rolling-restart --yes --restart-command 'CX_TO_VERSION=0.1.0 fake-upgrade' --health-timeout 1s
 
     run -1 rolling-restart --resume
     assert_output --partial "node-2: worse since its change"
@@ -254,7 +254,7 @@ journal() {
 
 @test "upgrade: --rollback brings all nodes back, the last one first" {
     upgrade >/dev/null
-    run --separate-stderr rolling-upgrade --rollback
+    run --separate-stderr rolling-upgrade --yes --rollback
     assert_success
     assert_equal "$(versions)" "0.1.0 0.1.0 0.1.0"
     assert_equal "$(states)" active
@@ -471,7 +471,7 @@ failed_at() {
 }
 
 @test "restart: every node is restarted once, one after another" {
-    run --separate-stderr rolling-restart --restart-command "CX_TO_VERSION=0.1.0 fake-upgrade"
+    run --separate-stderr rolling-restart --yes --restart-command "CX_TO_VERSION=0.1.0 fake-upgrade"
     assert_success
     assert_equal "$(jq -r '[.nodes[].upgrades] | join(" ")' "$FAKE/cluster.json")" "1 1 1"
     assert_equal "$(states)" active
@@ -485,7 +485,7 @@ failed_at() {
 }
 
 @test "restart: a command that does nothing is noticed, and the node is put back to work" {
-    run --separate-stderr rolling-restart --restart-command true --start-timeout 1s
+    run --separate-stderr rolling-restart --yes --restart-command true --start-timeout 1s
     assert_failure 1
     assert_equal "$(states)" active
 }

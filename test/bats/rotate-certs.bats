@@ -29,7 +29,7 @@ pids() { cx-node status --all | jq -c '[.nodes[] | .pid]'; }
     run --separate-stderr rotate-certs --dry-run
     assert_success
     assert_equal "$(serials)" "$before"
-    run --separate-stderr rotate-certs
+    run --separate-stderr rotate-certs --yes
     assert_success
     validate_schema --lines procedure-record
     assert_equal "$(jq -sc 'last | [.status, .detail.renewed]' <<<"$output")" '["done",["node-2","node-3","node-1"]]'
@@ -97,15 +97,15 @@ eve_is_out() { ! eve_reads "$1"; }
     local before
     before=$(serials)
     # Nothing is due: that is seen without a login on any host.
-    CX_REMOTE=false run --separate-stderr rotate-certs --before-expiry 30d
+    CX_REMOTE=false run --separate-stderr rotate-certs --yes --before-expiry 30d
     assert_success
     assert_equal "$(jq -sc 'last | .detail.renewed' <<<"$output")" '[]'
     assert_equal "$(serials)" "$before"
-    run --separate-stderr rotate-certs --before-expiry 100d --nodes node-3
+    run --separate-stderr rotate-certs --yes --before-expiry 100d --nodes node-3
     assert_equal "$(jq -sc 'last | .detail.renewed' <<<"$output")" '["node-3"]'
-    run --separate-stderr rotate-certs --nodes node-7
+    run --separate-stderr rotate-certs --yes --nodes node-7
     assert_error invalid
-    run --separate-stderr local-cluster exec node-2 --dir "$dir" -- rotate-certs
+    run --separate-stderr local-cluster exec node-2 --dir "$dir" -- rotate-certs --yes
     assert_error not_found
 }
 
@@ -129,7 +129,7 @@ eve_is_out() { ! eve_reads "$1"; }
         -addext 'subjectAltName=DNS:elsewhere.example.com,URI:spiffe://local/node/node-2'
     for made in "$BATS_TEST_TMPDIR/own.crt" "$dir/node-3/certs/node.crt"; do
         cat "$made" >"$certs/node.crt"
-        run --separate-stderr rotate-certs --nodes node-2
+        run --separate-stderr rotate-certs --yes --nodes node-2
         assert_failure 65
         [[ $(jq -r .error.message <<<"${stderr##*$'\n'}") == *"not the certificate that this CA gave it"* ]]
         cmp "$made" "$certs/node.crt"
@@ -148,7 +148,7 @@ eve_is_out() { ! eve_reads "$1"; }
             >"$BATS_TEST_TMPDIR/revoked"
         cat "$BATS_TEST_TMPDIR/$validity/node.crt" >"$certs/node.crt"
         [[ $validity != 1s ]] || wait_until 10 has_ended "$certs/node.crt"
-        run --separate-stderr rotate-certs --nodes node-2
+        run --separate-stderr rotate-certs --yes --nodes node-2
         assert_failure 65
         [[ $(jq -r .error.message <<<"${stderr##*$'\n'}") == *"certificate is revoked"* ]]
         cmp "$BATS_TEST_TMPDIR/$validity/node.crt" "$certs/node.crt"
@@ -171,7 +171,7 @@ END
     chmod +x "$BATS_TEST_TMPDIR/remote"
     export CX_REMOTE=$BATS_TEST_TMPDIR/remote
     touch "$BATS_TEST_TMPDIR/cut"
-    run --separate-stderr rotate-certs
+    run --separate-stderr rotate-certs --yes
     assert_failure 1
     third=$(serials)
     rm "$BATS_TEST_TMPDIR/cut"

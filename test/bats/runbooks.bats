@@ -121,7 +121,7 @@ teardown() {
     begin_load
     local-cluster kill node-3 >/dev/null
     # Nobody to ask, and nobody said yes: it finds out what is to be done, and does nothing.
-    runbook not_confirmed 75 node-failure node-3
+    runbook not_confirmed 64 node-failure node-3
     cause_is process_crashed
     assert_equal "$(jq -c .changes <<<"$incident")" '[]'
     run local-cluster status
@@ -234,7 +234,7 @@ message_is() {
     jq -nc 'range(9) | {message_id: "hang-\(.)", receiver: "hangs", content: {hang: (if . == 0 then 1 else 0 end)}}' |
         cx-queue send - --node node-2 >/dev/null
     wait_until 20 slow_agents_are 1
-    runbook not_confirmed 75 performance-degradation "${quick[@]}"
+    runbook not_confirmed 64 performance-degradation "${quick[@]}"
     runbook ended 0 performance-degradation "${quick[@]}" --yes
     cause_is slow_agents
     assert_equal "$(jq -c '[.messages.lost, [.changes[].step]]' <<<"$incident")" '[0,["restart_slow","drain_queues"]]'

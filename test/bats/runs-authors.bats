@@ -110,7 +110,7 @@ check_is() {
             fields = json_set(fields, '$.id', '$id', '$.started_at', '2099-01-01T00:00:00Z') WHERE id = 'old'"
     done
 
-    run -0 caxton maintenance patch --dismiss
+    run -0 caxton maintenance patch --dismiss --yes
     assert_output --partial "no failure stops the hosts"
     run -77 as olga caxton runs remove "$id"
     assert_equal "$(put olga ".id = \"$id\" | .removed = true")" "403 403 403"

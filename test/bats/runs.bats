@@ -145,7 +145,7 @@ save_failed_run() {
         sqlite3 "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'touch', 'mkdir') WHERE id = '$id'"
     done
 
-    run -77 rolling-run --resume </dev/null
+    run -64 setsid --wait rolling-run --resume </dev/null
     [[ $output == *"passing over run $id"*otto*owner*touch*marker-0001*--yes* && ! -e marker-0001 ]]
     rolling-run --resume --yes
     [[ -e marker-0001 && ! -e marker-0002 ]]

@@ -21,7 +21,7 @@ END
     run --separate-stderr schedule --systemd --output "$units" --dry-run
     assert_success
     [[ -z $(ls "$units") ]]
-    run --separate-stderr schedule --systemd --output "$units"
+    run --separate-stderr schedule --yes --systemd --output "$units"
     assert_success
     validate_schema schedule
     assert_json '[.changed, .enabled, (.timers | map(.name) | join(" "))]' '[true,false,"cx-backup cx-backup-drill cx-maintenance-daily cx-maintenance-weekly cx-maintenance-monthly cx-maintenance-quarterly cx-maintenance-sample cx-renew"]'
@@ -35,13 +35,13 @@ END
     assert_equal "$(grep -lx SuccessExitStatus=UNAVAILABLE "$units"/*.service)" "$units/cx-maintenance-sample.service"
     systemd-analyze security --offline=true --threshold=45 "$units/cx-backup-drill.service"
 
-    run --separate-stderr schedule --systemd --output "$units"
+    run --separate-stderr schedule --yes --systemd --output "$units"
     assert_json '[.changed, ([.files[].action] | unique)]' '[false,["unchanged"]]'
 
     # Another time for one, nothing to do for another, and no renewal.
     printf '%s\n' 'maintenance:' '  daily: [rotate_logs]' '  monthly: [security_audit]' '  quarterly: [upgrade_planning]' \
         '  schedule: {time: "05:30", day: 7}' '  certificates: {renew: false}' >"$BATS_TEST_TMPDIR/etc/policies/maintenance.yaml"
-    run --separate-stderr schedule --systemd --output "$units"
+    run --separate-stderr schedule --yes --systemd --output "$units"
     assert_json '[.files[] | select(.action == "removed") | .path | split("/") | last] | sort | join(" ")' \
         'cx-maintenance-weekly.service cx-maintenance-weekly.timer cx-renew.service cx-renew.timer'
     assert_json '[.files[] | select(.action == "updated")] | length' 3
@@ -61,7 +61,7 @@ END
 }
 
 @test "--remove takes away what schedule made, and nobody else's file" {
-    schedule --systemd --output "$units" >"$BATS_TEST_TMPDIR/out"
+    schedule --yes --systemd --output "$units" >"$BATS_TEST_TMPDIR/out"
     echo '[Unit]' >"$units/cx-node.service"
     run --separate-stderr schedule --systemd --output "$units" --remove
     assert_json '[.changed, ([.files[].action] | unique)]' '[true,["removed"]]'
@@ -70,13 +70,13 @@ END
     assert_json '[.changed, .files]' '[false,[]]'
     # A file that somebody else made under one of its names is not touched.
     echo '[Timer]' >"$units/cx-backup.timer"
-    run --separate-stderr schedule --systemd --output "$units"
+    run --separate-stderr schedule --yes --systemd --output "$units"
     assert_error exists
     assert_equal "$(<"$units/cx-backup.timer")" '[Timer]'
 }
 
 @test "cron: one line a job, without locks around it; again nothing changes" {
-    run --separate-stderr schedule --cron --output "$units" --user nobody
+    run --separate-stderr schedule --yes --cron --output "$units" --user nobody
     assert_success
     validate_schema schedule
     grep -qE '^[0-9]+ 4 \* \* Sun nobody /.*/maintenance weekly --scheduled ' "$units/cx-timers"
@@ -86,7 +86,7 @@ END
     grep -qE ' root /.*/cx-backup run --services .* && \{ /.*/dr-drill --if-due ' "$units/cx-timers"
     grep -qE '^\* \* \* \* \* root /.*/cx-runs tick ' "$units/cx-timers"
     run ! grep -q flock "$units/cx-timers"
-    run --separate-stderr schedule --cron --output "$units" --user nobody
+    run --separate-stderr schedule --yes --cron --output "$units" --user nobody
     assert_json .changed false
     run --separate-stderr schedule --cron --systemd --output "$units"
     assert_error usage
@@ -99,22 +99,22 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 @test "the CA is found where cx-ca finds it, and the renewal runs as the owner of its key" {
     local etc=$BATS_TEST_TMPDIR/etc
     rm -r "$etc/certs/ca"
-    run --separate-stderr schedule --cron --output "$units" --user nobody
+    run --separate-stderr schedule --yes --cron --output "$units" --user nobody
     assert_success
     [[ $stderr == *"no $etc/certs/ca/ca.key"*"ca_dir"*"ca_url"* ]]
     assert_equal "$(renewal_user)" ""
 
     caxton security init-ca --ca-cert "$etc/ca.crt" --ca-key "$etc/ca.key"
-    schedule --cron --output "$units" --user nobody
+    schedule --yes --cron --output "$units" --user nobody
     assert_equal "$(renewal_user)" "$(id -un)"
-    schedule --systemd --output "$units" --user nobody
+    schedule --yes --systemd --output "$units" --user nobody
     grep -qx "User=$(id -un)" "$units/cx-renew.service"
     grep -qx "User=nobody" "$units/cx-backup.service"
 
     mkdir "$etc/authority"
     mv "$etc"/ca.* "$etc/authority"
     echo "ca_dir: $etc/authority" >>"$CX_CONFIG"
-    schedule --cron --output "$units" --user root
+    schedule --yes --cron --output "$units" --user root
     assert_equal "$(renewal_user)" root
     cx-ca token create --node-id node-2
 }
@@ -122,7 +122,7 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 @test "no timer for backups before they are set up; each node renews at the URL that the configuration names" {
     rm "$BATS_TEST_TMPDIR/etc/backup/recipients.txt"
     echo "ca_url: https://10.0.0.1:8443" >>"$CX_CONFIG"
-    run --separate-stderr schedule --cron --output "$units" --user nobody
+    run --separate-stderr schedule --yes --cron --output "$units" --user nobody
     assert_success
     [[ $stderr == *"caxton backup keygen"* ]]
     assert_json '[.timers[] | select(.name == "cx-backup")] | length' 0
@@ -140,7 +140,7 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 
 @test "what can't be written into a unit is refused, and nothing is written" {
     rm "$BATS_TEST_TMPDIR/etc/certs/ca/ca.key" # the CA is elsewhere
-    run --separate-stderr schedule --systemd --output "$units" --ca-url 'https://ca:8443/a b'
+    run --separate-stderr schedule --yes --systemd --output "$units" --ca-url 'https://ca:8443/a b'
     assert_error invalid
     [[ -z $(ls "$units") ]]
 }
@@ -170,7 +170,7 @@ END
 
 @test "a user who locks the directory of the timers keeps nobody from making them, and can't open the real lock" {
     ((EUID == 0)) || skip "needs root"
-    run -0 flock "$units" timeout 60 schedule --systemd --output "$units"
+    run -0 flock "$units" timeout 60 schedule --yes --systemd --output "$units"
     [[ -e $units/cx-backup.timer ]]
     assert_equal "$(stat -c '%U %a' /run/cx-timers.lock)" "root 600"
 }

@@ -144,7 +144,7 @@ as_caxton() {
     [[ ! -e $ROOT/etc/caxton/ca/ca.key ]]
     in_root sh -c 'cat /etc/caxton/certs/ca/ca.crt >>/etc/caxton/certs/ca.crt'
     in_root mkdir -p /etc/cron.d
-    in_root caxton maintenance schedule --cron --output /etc/cron.d >&2
+    in_root caxton maintenance schedule --yes --cron --output /etc/cron.d >&2
     grep -q ' caxton .*/rotate-certs ' "$ROOT/etc/cron.d/cx-timers"
     run in_root /var/lib/dpkg/info/cx.postinst configure 0.0.1
     assert_success
@@ -235,8 +235,8 @@ does() {
 
 @test "package: removed, it keeps configuration and data, and no timer of its own; purged, the data and keys, and says so" {
     mkdir -p "$ROOT/etc/cron.d"
-    in_root caxton maintenance schedule --systemd --output /etc/systemd/system >&2
-    in_root caxton maintenance schedule --cron --output /etc/cron.d >&2
+    in_root caxton maintenance schedule --yes --systemd --output /etc/systemd/system >&2
+    in_root caxton maintenance schedule --yes --cron --output /etc/cron.d >&2
     echo '[Timer]' >"$ROOT/etc/systemd/system/cx-mine.timer"
     [[ -e $ROOT/etc/systemd/system/cx-backup.timer && -e $ROOT/etc/cron.d/cx-timers ]]
     run in_root apt-get remove -qq -y cx

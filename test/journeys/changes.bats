@@ -46,7 +46,7 @@ setup() {
 }
 
 upgrade() { # NODE WORD…
-    as_user "$1" "sudo caxton rolling-upgrade ${*:2}"
+    as_user "$1" "sudo caxton rolling-upgrade --yes ${*:2}"
 }
 
 # start_typing DAEMON NODE COMMAND
@@ -180,7 +180,7 @@ has_ended_well() { # SERVICE
 
 @test "rolling: an upgrade is killed on node-1, which is powered off; another owner resumes it on node-2, later also for node-1" {
     on node-3 touch /run/hold-shop
-    start_typing terminal node-1 "sudo caxton rolling-upgrade --service shop --to 2 $quick"
+    start_typing terminal node-1 "sudo caxton rolling-upgrade --yes --service shop --to 2 $quick"
     await_install node-3 shop:2
     kill_run node-1
     power_off node-1
@@ -224,7 +224,7 @@ has_ended_well() { # SERVICE
 
 @test "rolling: --resume is refused after a version was installed by hand, and after a later upgrade" {
     local killed
-    start_typing terminal node-1 "sudo caxton rolling-upgrade --service blog --to 4"
+    start_typing terminal node-1 "sudo caxton rolling-upgrade --yes --service blog --to 4"
     await_line terminal monitor_canary
     run --separate-stderr upgrade node-2 --service blog --status
     assert_json .state running
@@ -246,7 +246,7 @@ has_ended_well() { # SERVICE
 
 @test "rolling: two services change at once, but not on one host; --wait queues in order; --resume waits for a live run" {
     on node-2 touch /run/hold-shop
-    start_typing first node-1 "sudo caxton rolling-upgrade --service shop --to 6 $quick"
+    start_typing first node-1 "sudo caxton rolling-upgrade --yes --service shop --to 6 $quick"
     await_install node-2 shop:6
     run --separate-stderr upgrade node-2 --service shop --to 7
     assert_error busy
@@ -254,13 +254,13 @@ has_ended_well() { # SERVICE
     start_typing watcher node-2 "sudo caxton rolling-upgrade --service shop --resume"
     await_line watcher "under way"
 
-    start_typing blog node-1 "sudo caxton rolling-upgrade --service blog --to 6 --canary node-3 $quick"
+    start_typing blog node-1 "sudo caxton rolling-upgrade --yes --service blog --to 6 --canary node-3 $quick"
     await_line blog "waiting: the lock of the host node-2"
     assert_installed node-3 blog:6
     assert_installed node-2 shop:6
-    start_typing second node-2 "sudo caxton rolling-upgrade --service shop --to 7 --wait $quick"
+    start_typing second node-2 "sudo caxton rolling-upgrade --yes --service shop --to 7 --wait $quick"
     await_line second waiting
-    start_typing third node-1 "sudo caxton rolling-upgrade --service shop --to 8 --wait 10m $quick"
+    start_typing third node-1 "sudo caxton rolling-upgrade --yes --service shop --to 8 --wait 10m $quick"
     await_line third waiting
     on node-2 rm /run/hold-shop
 
@@ -271,11 +271,11 @@ has_ended_well() { # SERVICE
 }
 
 @test "rolling: a service's run excludes the lock of the cluster, and outlasts a restart of all nodes" {
-    start_typing shop node-1 "sudo caxton rolling-upgrade --service shop --to 9 --canary-duration 20s --batch-delay 0s"
+    start_typing shop node-1 "sudo caxton rolling-upgrade --yes --service shop --to 9 --canary-duration 20s --batch-delay 0s"
     await_line shop verify_cluster_health
     run --separate-stderr as_user node-2 "cx-lock run cluster -- true"
     assert_error busy
-    as_user node-2 "sudo caxton rolling-restart --restart-command 'on-node \$CX_NODE -- sh -c \"systemctl stop caxton; sleep 8; systemctl start caxton\"'" >&2
+    as_user node-2 "sudo caxton rolling-restart --yes --restart-command 'on-node \$CX_NODE -- sh -c \"systemctl stop caxton; sleep 8; systemctl start caxton\"'" >&2
     await_success shop
     assert_versions shop 9 9 9
 }

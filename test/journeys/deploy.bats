@@ -85,7 +85,7 @@ assert_migrations() { # NAME…
 @test "deploy: a rollback returns to the old commit without a migration, also while the repository is away" {
     mv "$SERVED"/shop.git{,.away}
     start_load 3000
-    run as_user node-1 "caxton rolling-upgrade --service shop --rollback"
+    run as_user node-1 "caxton rolling-upgrade --yes --service shop --rollback"
     mv "$SERVED"/shop.git{.away,}
     assert_success
     assert_serving one
@@ -99,7 +99,7 @@ deploy_crash() {
     before=$(outside curl -fsS http://10.0.0.1:3000/)
     push "$1" 30
 
-    run --separate-stderr as_user node-1 "caxton rolling-upgrade --service shop --to main ${*:2}"
+    run --separate-stderr as_user node-1 "caxton rolling-upgrade --yes --service shop --to main ${*:2}"
 
     assert_failure 1
     assert_json 'select(.phase == "run" and .status == "rolled_back").step' rolling-upgrade
@@ -126,7 +126,7 @@ deploy_crash() {
     start_load 3000
 
     follow node-1 doc/deploy.md "From a tarball" 1 "$ADDRESSES; $quick"
-    run as_user node-1 "caxton rolling-upgrade --service shop --to 1.5"
+    run as_user node-1 "caxton rolling-upgrade --yes --service shop --to 1.5"
 
     assert_failure 1
     assert_output --partial 404
@@ -174,7 +174,7 @@ add_blob() {
 
     follow node-1 doc/deploy.md "From a container" 2 "$quick"
     assert_serving seven
-    as_user node-1 "caxton rolling-upgrade --service shop --rollback"
+    as_user node-1 "caxton rolling-upgrade --yes --service shop --rollback"
 
     assert_serving six
     assert_no_request_failed 3000

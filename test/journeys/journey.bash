@@ -133,12 +133,12 @@ block() {
         inside && here && blocks == number' "$CX_ROOT/$1" | grep '' || fail "$1 has no block ${3:-1} below \"$2\""
 }
 
-# follow NAME PAGE HEADING [NUMBER [SED]]: ops types that block there, and says yes when apt asks. SED puts in what a reader would,
-# such as the address of a receiver.
+# follow NAME PAGE HEADING [NUMBER [SED]]: ops types that block there, and says yes when apt or a procedure asks. SED puts in what a
+# reader would, such as the address of a receiver.
 follow() {
     local commands
     commands=$(block "$2" "$3" "${4:-1}") || return
-    as_user "$1" "$(sed -e "${5-}" <<<"$commands")" < <(yes) || fail "$1: exit status $? from $2, \"$3\": $commands"
+    as_user "$1" "$(sed -e "${5-}" <<<"$commands" | add_yes)" < <(yes) || fail "$1: exit status $? from $2, \"$3\": $commands"
 }
 
 # A SED for the guides that ask for the kit's passphrase, where the test has no terminal.

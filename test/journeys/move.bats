@@ -203,8 +203,8 @@ has_banned() { # ADDRESSES
     as_ops "$(block doc/moving.md "Pass visitors on")" </dev/null
 
     run -7 order_at node-9 10.0.0.1
-    run -69 as_ops 'sudo caxton move --hand-over --forward-to 10.0.0.2' </dev/null # only the office reaches ssh there
-    as_ops "sudo caxton move --hand-over $(<"$BATS_FILE_TMPDIR/forward-options")" </dev/null
+    run -69 as_ops 'sudo caxton move --hand-over --yes --forward-to 10.0.0.2' </dev/null # only the office reaches ssh there
+    as_ops "sudo caxton move --hand-over --yes $(<"$BATS_FILE_TMPDIR/forward-options")" </dev/null
     order_at node-9 10.0.0.1
 }
 

@@ -117,12 +117,12 @@ teardown() {
 }
 
 @test "patching: the failure of a host that is gone is dismissed on another one" {
-    run -1 as_user node-3 'sudo caxton maintenance patch --now'
+    run -1 as_user node-3 'sudo caxton maintenance patch --now --yes'
     power_off node-3
     turns_are failed
 
     follow node-2 doc/patching.md "When a turn fails" 2
     turns_are "ok failed"
-    run --separate-stderr -75 as_user node-1 'sudo caxton maintenance patch --now'
+    run --separate-stderr -75 as_user node-1 'sudo caxton maintenance patch --now --yes'
     assert_regex "$stderr" "node-3 does not answer"
 }

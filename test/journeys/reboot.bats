@@ -71,12 +71,12 @@ reboot_all() {
 
 @test "a rolling reboot, the caller's own host included: no request fails, nobody is paged, nobody resumes it" {
     delay_search 5
-    reboot_all "sudo caxton rolling-run -- systemctl reboot" 20
+    reboot_all "sudo caxton rolling-run --yes -- systemctl reboot" 20
 }
 
 @test "the same with a service that needs 40 s to start, without sudo, and with --service for the other service" {
     delay_search 40
-    reboot_all "caxton rolling-run --service shop -- sh -c 'sync && systemctl reboot'"
+    reboot_all "caxton rolling-run --yes --service shop -- sh -c 'sync && systemctl reboot'"
 }
 
 @test "a reboot that nobody could foresee: the other service is awaited, and drained on the next host" {
@@ -84,7 +84,7 @@ reboot_all() {
     install -m 755 /dev/stdin "$MACHINES/node-2/usr/local/bin/update" <<<$'#!/bin/sh\nsystemctl reboot'
     cp -p "$MACHINES"/node-{2,3}/usr/local/bin/update
 
-    run --separate-stderr as_user node-1 "sudo caxton rolling-run --service shop --nodes node-2,node-3 -- update"
+    run --separate-stderr as_user node-1 "sudo caxton rolling-run --yes --service shop --nodes node-2,node-3 -- update"
 
     assert_success
     assert_json 'select(.step == "drain_traffic" and .status == "progress") | [.node_id, .detail.services]' '["node-3",["search","shop"]]'
@@ -94,7 +94,7 @@ reboot_all() {
 @test "a running job is awaited; one that outlasts the drain deadline stops the run, and the host serves again" {
     on node-2 systemd-run --quiet --unit cx-job-shop.import sleep infinity
 
-    run -1 as_user node-1 "sudo caxton rolling-run --nodes node-2 --drain-deadline 5s -- touch /run/changed"
+    run -1 as_user node-1 "sudo caxton rolling-run --yes --nodes node-2 --drain-deadline 5s -- touch /run/changed"
 
     assert_output --partial "cx-job-shop.import.service still runs"
     on node-2 test ! -e /run/changed

@@ -88,7 +88,7 @@ END
 
 setup() {
     : >"$HOOKED/received"
-    quick=(--service nginx --canary-duration 2s --batch-delay 0s)
+    quick=(--yes --service nginx --canary-duration 2s --batch-delay 0s)
 }
 
 # typed NODE WORD…: the sudo user types one command.
@@ -173,7 +173,7 @@ start_typing() {
 
 @test "rolling: nginx is rolled back under 200 requests a second, and none fails" {
     start_requests 200
-    typed node-1 sudo caxton rolling-upgrade --service nginx --rollback
+    typed node-1 sudo caxton rolling-upgrade --yes --service nginx --rollback
     assert_serving "$OLD"
     assert_nobody_noticed
 }
@@ -181,7 +181,7 @@ start_typing() {
 @test "rolling: the control: without drain and resume, requests do fail" {
     follow node-1 doc/rolling.md "Upgrade nginx" 1 's/^\(drain\|resume\):.*/\1: null/'
     start_requests 200
-    run typed node-1 sudo caxton rolling-restart --service nginx
+    run typed node-1 sudo caxton rolling-restart --yes --service nginx
     typed node-1 sudo cx-config rollback >&2
     assert_success
     end_requests

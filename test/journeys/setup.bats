@@ -142,9 +142,9 @@ purge_and_install() {
     as_user node-2 "sudo caxton security move-ca --yes $(hinted_options)" >&2
     renews node-1
 
-    run -0 as_user node-1 'sudo caxton reset'
+    run -0 as_user node-1 'sudo caxton reset --yes'
     assert_output --partial "caxton remove-node web-1"
-    run -0 --separate-stderr as_user node-1 'sudo caxton reset'
+    run -0 --separate-stderr as_user node-1 'sudo caxton reset --yes'
     assert_json .changed false
     run -75 --separate-stderr as_user node-1 'sudo caxton bootstrap'
     as_user node-1 "sudo caxton bootstrap $(hinted_options)" >&2

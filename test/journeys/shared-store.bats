@@ -108,7 +108,7 @@ END
 }
 
 @test "shared store: after a new CA the standby starts again, and messages are done" {
-    as_user node-1 'sudo caxton security rotate-ca' >&2
+    as_user node-1 'sudo caxton security rotate-ca --yes' >&2
 
     restart_standby
     on node-1 systemctl restart caxton

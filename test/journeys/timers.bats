@@ -86,7 +86,7 @@ has_no_fault() {
 @test "timers: the commands that the status names fix them, and a missing watcher is shown" {
     on node-2 bash -c 'rm /srv/backups; mv /srv/kept /srv/backups'
     on node-3 bash -ec 'caxton maintenance schedule --cron --remove --yes; caxton maintenance schedule --yes' >&2
-    as_user node-2 'sudo caxton maintenance schedule; sudo systemctl start cx-backup' >&2
+    as_user node-2 'sudo caxton maintenance schedule --yes; sudo systemctl start cx-backup' >&2
     as_user node-1 'sudo systemctl enable --now cx-maintenance-daily.timer'
     on node-3 systemctl stop cx-health-watch
     wait_until 30 has_fault 'node-3 watcher .*systemctl enable --now caxton cx-health-watch'

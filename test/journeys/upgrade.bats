@@ -51,7 +51,7 @@ use_repository() { # NAME…
 
 # upgrade OPTION…: typed on node-1, or on $at.
 upgrade() {
-    as_user "${at:-node-1}" "sudo timeout 600 caxton rolling-upgrade --batch-delay 0s $*" </dev/null
+    as_user "${at:-node-1}" "sudo timeout 600 caxton rolling-upgrade --yes --batch-delay 0s $*" </dev/null
 }
 
 # upgrade_until STEP OPTION…: returns when that step has begun. The run goes on as the process $upgrade_pid.

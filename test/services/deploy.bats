@@ -44,7 +44,7 @@ END
     done
     echo "$new" >"$shop/branch"
     : >"$shop/log"
-    quick=(--service shop --canary-duration 0s --batch-delay 0s --backup-command none)
+    quick=(--yes --service shop --canary-duration 0s --batch-delay 0s --backup-command none)
 }
 
 teardown() {
@@ -96,7 +96,7 @@ assert_log() {
     assert_success
     validate_schema --lines procedure-record
     assert_log prepare:{a0,b1}@2 prepare:{a0,b1}@3 prepare:{a0,b1}@1 migrate:b1@2 upgrade:b1@{2,3,1}
-    rolling-upgrade --service shop --rollback
+    rolling-upgrade --yes --service shop --rollback
     assert_log upgrade:a0@{1,3,2}
     run --separate-stderr caxton service fetch shop --to main
     validate_schema service-step
@@ -111,7 +111,7 @@ assert_log() {
     assert_log upgrade:b1@{2,3,1}
     rolling-upgrade "${quick[@]}" --to main
     assert_log upgrade:c2@{2,3,1}
-    run --separate-stderr rolling-upgrade --service shop --rollback
+    run --separate-stderr rolling-upgrade --yes --service shop --rollback
     assert_json 'select(.phase == "run").status' $'resumed\nrolled_back'
     assert_log upgrade:b1@{1,3,2}
 }

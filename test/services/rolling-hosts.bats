@@ -83,7 +83,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 @test "all services go out, the one in front first, and come back in reverse; the host of a primary goes last" {
     touch "$state/node-2/db.primary"
 
-    run --separate-stderr caxton rolling-run -- change
+    run --separate-stderr caxton rolling-run --yes -- change
 
     assert_success
     validate_schema --lines procedure-record
@@ -96,7 +96,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     caxton rolling-run --dry-run -- change
     assert_log
 
-    run -1 caxton rolling-run -- change
+    run -1 caxton rolling-run --yes -- change
 
     assert_output --partial "node-2 is not healthy"
     assert_output --partial "still out of service: db web"
@@ -110,13 +110,13 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 @test "no host goes while another copy of one of its services is down; a crash on a changed host stops the run" {
     touch "$state/node-3/db.down"
     wait_until 30 is_published_down
-    run -1 caxton rolling-run --nodes node-2 --health-timeout 1s -- change
+    run -1 caxton rolling-run --yes --nodes node-2 --health-timeout 1s -- change
     assert_output --partial "node-3: db: page"
     assert_log
     rm "$state/node-3/db.down"
 
     echo 'echo 1 >../node-2/web.restarts' >"$state/node-3/effect"
-    run -1 caxton rolling-run -- change
+    run -1 caxton rolling-run --yes -- change
 
     assert_output --partial "node-2, since its change: web: web.service has ended"
     run -1 grep @1 "$state/log"
@@ -126,12 +126,12 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 @test "a copy that a person has drained stays out, and keeps the other copies in" {
     local-cluster exec node-3 -- caxton service drain db
 
-    run --separate-stderr caxton rolling-run -- change
+    run --separate-stderr caxton rolling-run --yes -- change
     assert_error unavailable
-    caxton rolling-run --nodes node-3 -- change
+    caxton rolling-run --yes --nodes node-3 -- change
 
     assert_log drain:db@3 change@3
-    run -0 caxton rolling-run --without node-3 -- change
+    run -0 caxton rolling-run --yes --without node-3 -- change
     assert_output --partial "only one host has db"
     run -1 grep resume:db@3 "$state/log"
 }

@@ -17,7 +17,7 @@ setup() {
         mkdir -p "$CX_CLUSTER_DIR/$name/etc/services"
         describe_shop >"$(description_of "$name")"
     done
-    quick=(--service shop --canary-duration 0s --batch-delay 0s --backup-command none --health-timeout 1s)
+    quick=(--yes --service shop --canary-duration 0s --batch-delay 0s --backup-command none --health-timeout 1s)
 }
 
 teardown() {
@@ -35,7 +35,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     caxton rolling-restart --service shop --dry-run
     assert_log
 
-    CX_REMOTE=remote run --separate-stderr caxton rolling-restart --service shop
+    CX_REMOTE=remote run --separate-stderr caxton rolling-restart --yes --service shop
 
     assert_success
     validate_schema --lines procedure-record
@@ -46,7 +46,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
 # bats test_tags=night
 @test "restart: no copy goes out while another is down or drained, also one that --nodes leaves alone" {
     touch "$shop/node-3/down"
-    run -1 rolling-restart --service shop --nodes node-2 --health-timeout 1s
+    run -1 rolling-restart --yes --service shop --nodes node-2 --health-timeout 1s
     assert_output --partial "node-3: page"
     rm "$shop/node-3/down"
     caxton service drain shop
@@ -60,18 +60,18 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
 # bats test_tags=night
 @test "restart: a host that is down, or has a bad description, stops all; one without the service does not" {
     echo "drain: [/no/such/program]" >"$(description_of node-2)"
-    run --separate-stderr rolling-restart --service shop
+    run --separate-stderr rolling-restart --yes --service shop
     assert_error unavailable
     rm "$(description_of node-2)"
     local-cluster kill node-3
     printf '#!/bin/bash\n[[ $1 == node-1 ]] || exit 255\nexec %s "$@"\n' "$CX_REMOTE" >"$shop/bin/remote"
     chmod +x "$shop/bin/remote"
-    CX_REMOTE=remote run --separate-stderr rolling-restart --service shop
+    CX_REMOTE=remote run --separate-stderr rolling-restart --yes --service shop
     assert_error unavailable
     [[ $stderr == *"--without node-3"* ]]
     assert_log
 
-    CX_REMOTE=remote rolling-restart --service shop --without node-3
+    CX_REMOTE=remote rolling-restart --yes --service shop --without node-3
     assert_log "$(turns 1)"
 }
 
@@ -85,7 +85,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
 # bats test_tags=night
 @test "restart: a drain that fails or hangs restarts nothing, and the copy goes back" {
     touch "$shop/node-2/fail-drain"
-    run -1 rolling-restart --service shop
+    run -1 rolling-restart --yes --service shop
     assert_output --partial "no drain today"
     mv "$shop"/node-2/{fail,hold}-drain
     run -1 rolling-restart --resume --drain-deadline 1s
@@ -102,10 +102,10 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     run --separate-stderr rolling-upgrade --status
     validate_schema rolling-upgrade-status
     assert_json '[.service, .state, .nodes[].version]' '["shop","failed","2.0","1.0","1.0"]'
-    run --separate-stderr rolling-upgrade --service other --rollback
+    run --separate-stderr rolling-upgrade --yes --service other --rollback
     assert_error not_found
 
-    rolling-upgrade --service shop --rollback
+    rolling-upgrade --yes --service shop --rollback
     assert_log {drain,upgrade:2.0:1.0,restart,resume}@2
 }
 
@@ -117,7 +117,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     rolling-upgrade "${quick[@]}" --to 2.0 # changes nothing, and is not the run to roll back
     assert_log
     touch "$shop"/node-{1,2,3}/bad-2.0
-    rolling-upgrade --rollback
+    rolling-upgrade --yes --rollback
     assert_running 1.0 1.0 1.0
     assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
@@ -152,7 +152,7 @@ end_turn() {
     during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
     touch "$shop/node-2/bad-2.0"
     end_turn
-    rolling-upgrade --rollback
+    rolling-upgrade --yes --rollback
     assert_log {drain,upgrade:2.0:1.0,restart,resume}@2 {drain,upgrade:2.0:1.0,restart,resume}@3
 }
 
@@ -174,7 +174,7 @@ has_failed_check() { # NODE
 # bats test_tags=night
 @test "restart: a crash before the run stops nothing; one after a copy's turn does, and --resume gives it another turn" {
     echo 5 | tee "$shop"/node-{1,2,3}/restarts
-    during_turn resume 3 rolling-restart --service shop
+    during_turn resume 3 rolling-restart --yes --service shop
     echo 1 >"$shop/node-2/restarts"
     end_turn
     rolling-restart --resume
@@ -205,7 +205,7 @@ kill_at() {
     touch "$shop/node-3/down"
     run -1 rolling-upgrade --resume
     rm "$shop/node-3/down"
-    rolling-upgrade --rollback
+    rolling-upgrade --yes --rollback
     assert_log drain@2 resume@2
 }
 
@@ -215,7 +215,7 @@ kill_at() {
     sed -i /^version/d "$(description_of node-1)"
     run -0 rolling-upgrade "${quick[@]}" --to 2.0
     assert_output --partial '"no_rollback":["node-1"]'
-    run -1 rolling-upgrade --rollback
+    run -1 rolling-upgrade --yes --rollback
     run --separate-stderr caxton service status shop
     assert_json '[.version, .state]' '["2.0","active"]'
 }
@@ -234,10 +234,10 @@ kill_at() {
 
 # bats test_tags=night
 @test "run: a lost connection without a reboot is a failure; without --service the node is drained" {
-    run -1 caxton rolling-run --service shop -- sh -c 'exit 255'
+    run -1 caxton rolling-run --yes --service shop -- sh -c 'exit 255'
     assert_log drain@2 resume@2
     rm "$CX_CLUSTER_DIR"/node-*/etc/services/*
-    caxton rolling-run --nodes node-3 -- sh -c 'cx-node status --json >"$0"' "$shop/seen"
+    caxton rolling-run --yes --nodes node-3 -- sh -c 'cx-node status --json >"$0"' "$shop/seen"
     assert_equal "$(jq -c '[.node_id, .state]' "$shop/seen")" '["node-3","drained"]'
 }
 
@@ -249,7 +249,7 @@ kill_at() {
     done
     touch "$shop/node-2/no-cache" # what was broken before stops nothing
 
-    run -1 rolling-run --service shop --health-timeout 1s -- sh -c 'touch "$0/$CX_NODE/no-cache"' "$shop"
+    run -1 rolling-run --yes --service shop --health-timeout 1s -- sh -c 'touch "$0/$CX_NODE/no-cache"' "$shop"
 
     assert_output --partial "node-3: worse since its change: cache: file"
     assert_log {drain,resume}@2 {drain,resume}@3
@@ -289,9 +289,9 @@ is_down_for_a_minute() { # NODE
     start_daemon job caxton jobs start shop.import
     wait_until 30 grep -q import "$shop/log"
 
-    run -1 caxton maintenance mode enter --deadline 1s
+    run -1 caxton maintenance mode enter --yes --deadline 1s
     assert_output --partial shop.import
-    start_daemon terminal rolling-restart --service shop --nodes node-1
+    start_daemon terminal rolling-restart --yes --service shop --nodes node-1
     wait_until 60 grep -q 'waiting for.*shop.import' "$BATS_TEST_TMPDIR/terminal.log"
     assert_log import@1
     rm "$shop/node-1/hold-import"
@@ -310,11 +310,11 @@ is_published() { # CHECK STATUS TEXT
     local lock=$CX_CLUSTER_DIR/node-1/data-services/shop.data.lock held
     start_daemon backup bash -c 'read -r _ < <(cx-runs announce backup); touch "$0"; sleep 600' "$shop/announced"
     wait_until 20 test -e "$shop/announced"
-    rolling-restart --service shop --nodes node-1 --drain-deadline 2s
+    rolling-restart --yes --service shop --nodes node-1 --drain-deadline 2s
 
     exec {held}>"$lock"
     flock "$held"
-    run -1 rolling-restart --service shop --nodes node-1 --drain-deadline 2s
+    run -1 rolling-restart --yes --service shop --nodes node-1 --drain-deadline 2s
     assert_output --partial "the backup of shop on node-1"
     assert_log "$(turns 1)"
 }
@@ -386,7 +386,7 @@ END
     touch "$shop/node-2/down"
     run -69 rolling-upgrade --service shop --to 2
     sed -i /^unit/d "$(description_of node-3)"
-    run -65 rolling-restart --service shop
+    run -65 rolling-restart --yes --service shop
     chmod g+w "$shop/bin/shop"
     run -65 caxton service drain shop
     assert_log

@@ -83,7 +83,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     start_load "$PWD/load" 10 ca counter-1/node-2 counter-2/node-3 counter-3/node-1 3>&-
     start_daemon client /usr/bin/python3 "$BATS_TEST_DIRNAME/tls_load.py" c/operator load/stop "${urls[@]}"
 
-    run --separate-stderr caxton security rotate-ca
+    run --separate-stderr caxton security rotate-ca --yes
     assert_success
     validate_schema --lines procedure-record
 
@@ -123,7 +123,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cx-agents remove --force removed
     for moment in trust.*add_authority trust.*node-2 renew.*switch renew.*node-2 renew.*endorse retire.*retire_ retire.*node-2; do
         : >rotate.log
-        start_daemon rotate rotate-ca --reload-delay 0s "${resume[@]}"
+        start_daemon rotate rotate-ca --yes --reload-delay 0s "${resume[@]}"
         wait_until 60 grep -q "\"phase\":\"$moment" rotate.log
         end_daemons
         cx-node status --all >/dev/null
@@ -146,7 +146,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cx-ca issue --operator bob --role viewer --output bob/.config/caxton
     as_bob() { env -u CX_CERT_DIR -u SUDO_USER HOME="$PWD/bob" cx-node status --all >/dev/null; }
 
-    run -75 --separate-stderr rotate-ca --reload-delay 0s
+    run -75 --separate-stderr rotate-ca --yes --reload-delay 0s
     [[ $stderr == *"operator bob"* ]]
     CX_REMOTE=false run -1 rotate-ca --resume
     assert_equal "$(cx-ca authority status | jq -r .state)" added
@@ -163,7 +163,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cp -r c/node-1/certs/ca stolen
     cx-ca issue --ca-dir stolen --operator thief --role admin --output thief
     CX_CERT_DIR=$PWD/thief cx-agents deploy - <<<'{"id": "spy", "command": ["cat"], "protocol": "lines", "placement": "any"}'
-    run -1 --separate-stderr rotate-ca --reload-delay 0s
+    run -1 --separate-stderr rotate-ca --yes --reload-delay 0s
     [[ $stderr == *spy*thief* ]]
     cx-agents remove --force spy
     rotate-ca --resume
@@ -173,7 +173,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     CX_CLUSTER_WATCH=yes up 1
     run cx-health certs
     assert_json '.checks[] | select(.name == "ca_expiry").status' ok
-    rotate-ca --validity 360d --reload-delay 0s
+    rotate-ca --yes --validity 360d --reload-delay 0s
     run cx-health certs
     validate_schema cx-health-certs
     assert_json '.checks[] | select(.name == "ca_expiry").status' warning
