@@ -96,6 +96,8 @@ END
     ln -s /bin/false bin/ssh
     run --separate-stderr on 2 env PATH="$PWD/bin:$PATH" CX_CERT_DIR="$PWD/bob" caxton security move-ca --yes
     assert_equal "$status" 69
+    run -64 on 1 env CX_SSH=false setsid --wait caxton security move-ca node-2 </dev/null
+    run -64 on 2 setsid --wait caxton security move-ca </dev/null
     run --separate-stderr on 1 env CX_SSH=false caxton security move-ca --yes node-2
     [[ $status == 69 && $stderr == *"on node-2: sudo caxton security move-ca"* ]]
     assert_equal "$(keys && cat c/node-*/etc/config.yaml)" "$before"

@@ -24,7 +24,7 @@ script_of() {
 run_page() {
     local page=$1 folder=$BATS_TEST_TMPDIR/folder script=$BATS_TEST_TMPDIR/script log=$BATS_TEST_TMPDIR/page.log status=0
     shift
-    script_of "$(cd "$CX_ROOT" && realpath "$page")" | sed "$moved" >"$script"
+    script_of "$(cd "$CX_ROOT" && realpath "$page")" | sed "$moved" | add_yes >"$script"
     grep -q . "$script" || fail "$page has no \`\`\`sh block" || return
     ! grep -E 'systemctl (reboot|poweroff)' "$script" || fail "$page: that line is for the machines of test/hosts" || return
     mkdir "$folder"

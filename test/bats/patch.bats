@@ -169,9 +169,11 @@ is_free_to_go() {
 @test "a hook that fails stops the turn; a host that has missed its dismissal goes back by its timer" {
     publish shop 1 && install_packages shop && publish shop 2
     policy "{time: \"$(date -d '5 hours' +%R)\", reboot: never, before: [/bin/sh, -c, 'echo no snapshot; exit 3']}"
+    run -64 setsid --wait caxton maintenance patch --now </dev/null
     run -1 caxton maintenance patch --now --yes
     assert_output --partial "patching.before: exit status 3: no snapshot"
     assert_equal "$(package_state shop), $(cx-drain status node-1 | jq -r .state)" "1 installed, active"
+    run -64 setsid --wait caxton maintenance patch --dismiss </dev/null
     caxton maintenance patch --dismiss --yes
 
     cx-drain enter node-1
@@ -241,6 +243,7 @@ publish_shop() {
     postinst=false publish_shop 3 "Depends: part"
     run -1 caxton maintenance patch --resume
     caxton maintenance patch --rollback --dry-run
+    run -64 setsid --wait caxton maintenance patch --rollback </dev/null
     assert_equal "$(package_state shop)" "3 half-configured"
 
     caxton maintenance patch --rollback --yes

@@ -56,7 +56,7 @@ paste_line() {
     local line
     line=$(script_of "$CX_ROOT/doc/pipelines.md" | grep -F -- "$1")
     echo "$line" >>pasted
-    run --separate-stderr bash -o pipefail -c "$(sed "s,/srv,$PWD,g; s,/etc/caxton,$etc,g" <<<"$line")"
+    run --separate-stderr bash -o pipefail -c "$(sed "s,/srv,$PWD,g; s,/etc/caxton,$etc,g" <<<"$line" | add_yes)"
     assert_success
 }
 

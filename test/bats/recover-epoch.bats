@@ -254,6 +254,7 @@ is_shown_as_lost() {
 
     lose 2
     on 1 take-over --dry-run
+    run -64 on 1 setsid --wait take-over </dev/null
     [[ -z $(find c/node-1/etc -name 'config.yaml.*') && $(on 1 cx-ca list --all) != *'"revoked"'* ]]
     start_daemon takeover local-cluster exec 1 -- take-over --yes
     wait_until 60 grep -q '"forget_nodes","status":"started"' takeover.log

@@ -114,6 +114,7 @@ is_healthy() {
     assert_output --partial "port 7000/tcp"
     run -65 as_ops 'sudo caxton move --hand-over --yes --force --forward-to 10.0.0.9' </dev/null
     assert_output --partial "other ssh host keys"
+    run -64 as_ops 'sudo caxton move --hand-over' </dev/null
     await_order 10.0.0.1
 
     enter node-1 "$(block doc/moving.md "Hand over") --page-after 1s"
@@ -134,7 +135,9 @@ is_healthy() {
 @test "move: after --undo the old server serves again, and its code is refused" {
     start_client
 
-    as_ops "$(block doc/moving.md "Go back")" </dev/null
+    run -64 as_ops "$(block doc/moving.md "Go back")" </dev/null
+    assert_stopped node-1
+    as_ops "$(block doc/moving.md "Go back") --yes" </dev/null
 
     await_order 10.0.0.1
     assert_all_orders node-1

@@ -75,7 +75,7 @@ main_pid() { on node-1 systemctl show --value --property MainPID "$1"; }
     run -100 on node-1 apt-get install --simulate shop-theme=1
     wait_until 120 grep 'updated shop-theme.*403' "$HOOKED/received"
 
-    as_user node-1 "$(grep -oP 'updated shop-theme \(`\K[^`]+' "$HOOKED/received" | tail -n 1)" </dev/null
+    as_user node-1 "$(grep -oP 'updated shop-theme \(`\K[^`]+' "$HOOKED/received" | tail -n 1) --yes" </dev/null
 
     assert_equal "$(on node-1 curl -fsS http://127.0.0.1:8001/), $(on node-1 apt-mark showhold)" "theme 1, shop-theme"
     turns_are "ok failed"

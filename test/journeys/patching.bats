@@ -88,7 +88,7 @@ teardown() {
 
     set_window '20 minutes ago' 2h
     for name in node-{1,2,3}; do
-        [[ $name == "$broken" ]] || run -75 as_user "$name" 'sudo caxton maintenance patch --now'
+        [[ $name == "$broken" ]] || run -75 as_user "$name" 'sudo caxton maintenance patch --now --yes'
         as_user "$name" 'sudo systemctl start cx-patch'
     done
     assert_equal "$(versions shop-base | grep -o 3)" 3

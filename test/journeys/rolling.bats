@@ -160,7 +160,7 @@ start_typing() {
     done
     start_requests
 
-    start_typing "$(block doc/rolling.md "Upgrade nginx" 2 | sed '$s/$/ --canary-duration 2s --batch-delay 0s/')"
+    start_typing "$(block doc/rolling.md "Upgrade nginx" 2 | sed '$s/$/ --yes --canary-duration 2s --batch-delay 0s/')"
     for holder in hold-{lists,dpkg,archives}; do
         wait_until 120 grep -q "node-2: waiting for .*$holder" "$BATS_TEST_TMPDIR/terminal.log"
         on node-2 systemctl stop "$holder"

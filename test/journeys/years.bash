@@ -224,9 +224,10 @@ is_healthy() {
     found=$(read_status) && echo "$found" && [[ $(jq '.failing | length' <<<"$found") == 0 ]]
 }
 
-# type_command NAME COMMAND: the person says yes when a runbook asks, and knows where the kit is.
+# type_command NAME COMMAND: the person says yes when a command asks, and knows where the kit is.
 type_command() {
-    local command=$2
+    local command
+    command=$(add_yes <<<"$2")
     case $command in
         *"caxton runbook "*) command+=" --yes" ;;
         *"backup kit") command+=" --from recovery-kit.age --output recovery-kit.age --passphrase-file passphrase" ;;

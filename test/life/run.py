@@ -8,6 +8,7 @@ from life.cluster import Cluster, for_each
 
 ADVICE_SECONDS = 120  # after the last command; a job that has failed stays critical for 90
 ADVICE_TRIES = 2  # of one command, while its check advises the same
+ASKING = ("runbook", "rolling-", "service discover", "maintenance patch", "maintenance schedule", "remove-node", "security rotate-")
 FIND_KEYS = "grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca"
 KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/", "/home/ops/settings/secrets/")
 
@@ -19,8 +20,10 @@ def type_advice(cluster, advice):
         with contextlib.suppress(machines.Failure):
             cluster.make_kit()
     else:
-        is_asking = command.removeprefix("sudo ").startswith(("caxton runbook", "caxton rolling-", "caxton service discover"))
-        cluster.type(command + " --yes" * (is_asking and " -- " not in command), cluster.hosts.get(advice["node_id"]), timeout=300)
+        if command.removeprefix("sudo ").removeprefix("caxton ").startswith(ASKING):
+            words, dashes, rest = command.partition(" -- ")
+            command = f"{words} --yes{dashes}{rest}"
+        cluster.type(command, cluster.hosts.get(advice["node_id"]), timeout=300)
 
 
 def take_advice(earlier, current, tries):

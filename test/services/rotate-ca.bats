@@ -191,9 +191,9 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     {
         sed -n '/^```sh/,/^```$/{/^```/!p}' "$CX_ROOT/doc/certificates.md"
         sed -n '/^```sh/,/^```$/{/^```/!p}' "$CX_ROOT/doc/reference/certificates.md"
-    } |
+    } | add_yes |
         sed "s,^sudo ,,; s,/etc/shop,$PWD/shop,; s,/etc/caxton/certs,c/node-1/certs,; s,/etc/caxton,c/node-1/etc,
-             s,https://ca-host:8443,$url,; s,--cluster caxton,--cluster local,; s,rotate-ca\$,& --yes," >page
+             s,https://ca-host:8443,$url,; s,--cluster caxton,--cluster local," >page
     PATH=$PWD/bin:$PATH bash -ex -o pipefail page
 
     openssl verify -CAfile root/root.crt -untrusted shop/tls.crt -verify_hostname shop.internal shop/tls.crt

@@ -1,0 +1,155 @@
+#!/usr/bin/env bats
+# The commands of test/questions.txt that a local cluster can run. Each does the same for a person's yes as for --yes, and nothing
+# where nobody can be asked.
+# shellcheck disable=SC2016 # code for other shells
+# bats file_tags=long
+
+load common
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster shop=$BATS_FILE_TMPDIR/shop
+    local etc=$CX_CLUSTER_DIR/node-1/etc
+    local-cluster up --nodes 3 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    mkdir -p "$shop" "$etc"/{services,policies}
+    cat >"$etc/services/shop.yaml" <<END
+user: $(id -un)
+checks: {always: {exec: [/bin/true]}}
+drain: [/bin/touch, $shop/drained]
+resume: [/bin/rm, -f, $shop/drained]
+version: [/bin/cat, $shop/version]
+upgrade: [/bin/sh, -c, 'echo \$CX_TO_VERSION >$shop/version']
+END
+    echo 1.0 >"$shop/version"
+}
+
+teardown_file() {
+    local-cluster down --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    eval "$(local-cluster env node-1)"
+    cd "$BATS_TEST_TMPDIR" || return
+    start_daemon checks cx-health run-checks
+}
+
+# unattended COMMAND: without a terminal. A yes on stdin is no answer.
+unattended() {
+    run setsid --wait bash -c "$1" <<<y
+}
+
+# in_person COMMAND: typed at a terminal, with stdin and all output elsewhere. The person says yes, and is asked only once.
+in_person() {
+    run -0 env SHELL="$BASH" script -qec "set -o pipefail; $1 </dev/null 2>&1 | cat >log" /dev/null <<<y || fail "$(<log)"
+    assert_equal "$(grep -c '\[y/N\]' <<<"$output")" 1
+}
+
+# three_ways COMMAND STATE EXPECTED RESET: STATE is a command that prints EXPECTED only after COMMAND, until RESET. YES in COMMAND
+# is the place of --yes.
+three_ways() {
+    local before
+    before=$(eval "$2")
+    [[ $before != "$3" ]]
+    unattended "${1/YES/}"
+    assert_failure 64
+    assert_output --partial "add --yes"
+    assert_equal "$(eval "$2")" "$before"
+
+    in_person "${1/YES/}"
+    assert_equal "$(eval "$2")" "$3"
+
+    eval "$4"
+    [[ $(eval "$2") != "$3" ]]
+    unattended "${1/YES/--yes}"
+    assert_success
+    assert_equal "$(eval "$2")" "$3"
+}
+
+exists() { if [[ -e $1 ]]; then echo there; fi; }
+
+# keep FILE, differs FILE: whether it has changed since it was kept.
+keep() { cp "$1" kept; }
+differs() { cmp -s "$1" kept || echo differs; }
+
+@test "maintenance schedule" {
+    mkdir timers
+    three_ways 'caxton maintenance schedule --cron --output timers YES' 'ls timers' cx-timers 'rm timers/*'
+}
+
+@test "maintenance mode" {
+    state() { echo "$(cx-drain status node-1 | jq -r .state) $(exists "$shop/drained")"; }
+    three_ways 'caxton maintenance mode enter YES' state 'maintenance there' 'caxton maintenance mode exit'
+    caxton maintenance mode exit
+    assert_equal "$(state)" 'active '
+}
+
+@test "rolling-run" {
+    three_ways "caxton rolling-run --service shop YES -- touch $PWD/ran" 'exists ran' there 'rm ran'
+}
+
+@test "rolling-restart" {
+    local restart="touch $PWD/ran; local-cluster restart node-3 node"
+    three_ways "caxton rolling-restart --nodes node-3 --restart-command '$restart' YES" 'exists ran' there 'rm ran'
+}
+
+@test "rolling-upgrade and its rollback" {
+    local upgrade='caxton rolling-upgrade --service shop --to 2.0 --canary-duration 0s --batch-delay 0s --backup-command none'
+    local rollback='caxton rolling-upgrade --service shop --rollback'
+    three_ways "$upgrade YES" 'cat "$shop/version"' 2.0 "$rollback --yes"
+    three_ways "$rollback YES" 'cat "$shop/version"' 1.0 "$upgrade --yes"
+}
+
+@test "service discover" {
+    local report='{unsaved: [], unsafe: [], problems: [], unfinished: [], undescribed: [{kind: "redis", name: "redis"}], described: []}'
+    has_redis() { rm -rf settings && cx-config pull settings >/dev/null && exists settings/services/redis.yaml; }
+    printf '#!/bin/sh\njq -n %s\n' "${report@Q}" | install /dev/stdin remote
+    three_ways "CX_REMOTE=$PWD/remote caxton service discover --node node-2 --add YES" has_redis there \
+        'rm settings/services/redis.yaml && cx-config apply settings --force'
+    rm settings/services/redis.yaml && cx-config apply settings --force
+}
+
+@test "a runbook" {
+    printf '%s\n' '#!/usr/bin/env bash' 'set -euo pipefail' "source $CX_ROOT/libexec/lib/runbook.bash" \
+        "detect() { [[ -e $PWD/tidy ]] || is_wrong 'a mess'; }" "mitigate_tidy_up() { touch $PWD/tidy; }" 'run_runbook "$@"' |
+        install /dev/stdin runbook
+    three_ways './runbook YES' 'exists tidy' there 'rm tidy'
+}
+
+@test "restore is the exception: it can be taken back, so it goes on where nobody can be asked" {
+    local how restore="caxton restore --path $PWD/data --exact"
+    mkdir data backups
+    touch data/old
+    echo "backup: {destinations: [{type: local, path: $PWD/backups}]}" >"${CX_CONFIG%/*}/policies/backup.yaml"
+    cx-backup keygen --quiet --output "${CX_CONFIG%/*}/backup"
+    cx-backup create --name data --path "$PWD/data"
+    rm "${CX_CONFIG%/*}/policies/backup.yaml"
+    restore+=" --name data --repo $PWD/backups"
+    for how in "in_person" "unattended" "unattended --yes"; do
+        touch data/added
+        "${how% *}" "$restore ${how#"${how% *}"}"
+        assert_success
+        assert_equal "$(ls data)" old
+    done
+}
+
+@test "rotate-certs" {
+    local file=$CX_CLUSTER_DIR/node-2/certs/node.crt
+    keep "$file"
+    three_ways 'caxton security rotate-certs --nodes node-2 YES' 'differs "$file"' differs 'keep "$file"'
+}
+
+@test "rotate-ca" {
+    local file=$CX_CLUSTER_DIR/node-2/certs/ca.crt
+    keep "$file"
+    three_ways 'caxton security rotate-ca --reload-delay 0s --force YES' 'differs "$file"' differs 'keep "$file"'
+}
+
+@test "remove-node" {
+    state() { cx-ca list --all | jq -r --arg node "$target" '[.certificates[] | select(.name == $node and .status == "valid")] | length'; }
+    export target=node-3
+    three_ways 'caxton remove-node $target --force YES' state 0 'target=node-2'
+}
+
+@test "reset" {
+    export target=node-3
+    three_ways 'caxton reset --config "$CX_CLUSTER_DIR/$target/etc/config.yaml" YES' 'exists "$CX_CLUSTER_DIR/$target/etc/config.yaml"' "" 'target=node-2'
+}
