@@ -158,14 +158,14 @@ END
     assert_output $'10.0.0.1\t/home/backup/.env'
 }
 
-@test "address: without the option each file in use is missing, with a way on, and the next run has a fresh list" {
+@test "address: with --no-new-address each file in use is missing, with a way on, and the next run has a fresh list" {
     need_new_machine
     put srv/shop/.env 'HOST=10.0.0.1'
     put host-etc/shop/nat 'iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE'
     put host-etc/shop/comment '# 10.0.0.1'
     put host-etc/web/sites-available/unused 'listen 10.0.0.1:80;'
     mkdir srv/view
-    run -0 on_new_machine <<<'option[new_address]=false; mount --bind /srv/shop /srv/view; report_old_address'
+    run -0 on_new_machine <<<'option[new_address]=false recover_line+=" --no-new-address"; mount --bind /srv/shop /srv/view; report_old_address'
     assert_equal "$(jq -r .what <<<"$output" | xargs)" "file /etc/shop/nat file /srv/shop/.env"
     assert_output --partial "AGAIN --new-address"
     run -0 on_new_machine <<<'option[new_address]=false option[rehearse]=true; report_old_address'
@@ -216,15 +216,21 @@ END
     assert_equal "$(<host-etc/nftables.conf)" 'iifname "ens3" ip daddr 10.0.0.7 accept'
 }
 
-@test "address: the question lists the files that the backup has noted, and yes includes the replacement, also without that list" {
-    local ask='can_ask() { :; }; check_room() { :; }; warn_of_numbers() { :; }; list_absent_packages() { :; }; confirm() { :; }
-        option[new_address]=false option[node_id]=node-1; confirm_rest ""; echo "${option[new_address]}"'
+@test "address: the question lists the files that the backup has noted, and --yes takes the name and the address, unless it is told not to" {
+    local ask='check_room() { :; }; warn_of_numbers() { :; }; list_absent_packages() { :; }
+        option[yes]=true option[same_name]=false option[new_address]=false option[node_id]=node-1
+        confirm_rest ""; echo "${option[same_name]} ${option[new_address]}"'
     need_new_machine
     run -0 on_new_machine <<<"$ask"
-    assert_output --regexp '10.0.0.1 by 10.0.0.7, 2001:db8::1 by 2001:db8:7::7, eth0 by ens3.*true$'
+    assert_output --regexp '10.0.0.1 by 10.0.0.7, 2001:db8::1 by 2001:db8:7::7, eth0 by ens3.*true true$'
+    run -0 on_new_machine <<<"option[no_same_name]=true; $ask"
+    assert_line "false true"
     jq '.address_uses = [{value: "eth0", path: "/etc/nat"}, {value: "10.0.0.7", path: "/etc/harmless"}]' facts >listed
-    run -0 on_new_machine <<<"facts=listed option[yes]=true; $ask"
-    assert_output --regexp ': /etc/nat.[^/]*--new-address.*false$'
+    run -0 on_new_machine <<<"facts=listed option[no_new_address]=true; $ask"
+    assert_output --regexp $': /etc/nat\ntrue false$'
+    echo '{"done": ["consent"]}' >recovering # a later run keeps the choices of the first
+    run -0 on_new_machine <<<"$ask"
+    assert_output "false false"
 }
 
 @test "address: a rehearsal asks about its copy, and gives no advice that needs the copy afterwards" {
@@ -237,5 +243,5 @@ END
         add_compared_missing
 END
     assert_output --regexp 'Rehearse the recovery of node-1.*port 80/tcp.*rehearse again'
-    refute_output --regexp 'Make this host|answer no|--give-up'
+    refute_output --regexp 'Make this host|--no-new-address|--give-up'
 }

@@ -25,7 +25,7 @@ on_host() {
         ip link set lo up
         for file in procedure recover/data; do source "$CX_ROOT/libexec/lib/$file.bash"; done
         parse_options
-        kept=$PWD/kept recovering=$PWD/recovering facts=$PWD/facts option[new_address]=false
+        kept=$PWD/kept recovering=$PWD/recovering facts=$PWD/facts option[new_address]=false option[no_new_address]=false option[no_same_name]=false
         touch "$scratch/missing"
         source /dev/stdin
         cat "$scratch/missing"' "$CX_ROOT/libexec/recover"

@@ -295,7 +295,7 @@ ask_roamer() {
     assert_refusal 69 "first: sudo caxton recover .* --node-id node-1" --node-id node-2
 
     # Without the options for its directories, the backup would choose where root writes.
-    run -77 --separate-stderr on new/refused caxton recover --kit kit.age --passphrase-file passphrase
+    run -64 --separate-stderr on new/refused caxton recover --kit kit.age --passphrase-file passphrase
     [[ $stderr == *"unusual values: data_dir"* && ! -e old/node-1 ]]
 }
 

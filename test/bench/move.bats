@@ -61,7 +61,7 @@ recover_by_hand() {
     on "$1" systemctl kill --signal STOP orders
     on "$1" caxton backup now >&2
     power_off "$1"
-    on "$2" caxton recover "${with_kit[@]}" --same-name </dev/null
+    on "$2" caxton recover "${with_kit[@]}" </dev/null
 }
 
 @test "a move beside a recovery, and a move of five times the files" {

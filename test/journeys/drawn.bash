@@ -117,7 +117,7 @@ hand_server_over() {
     take_new_host
     follow_advice
     take_fresh_inventory
-    as_admin "$recover_command --yes --new-address" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
+    as_admin "$recover_command --yes" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
     note_tree
     code=$(as_user node-1 'sudo caxton move --hand-over --yes --force' 2>"$seen/hand-over.log" </dev/null | tee "$seen/hand-over.jsonl" | jq -ers 'last.code') ||
         fail "$(tail -n 5 "$seen"/hand-over.{jsonl,log})"
@@ -145,7 +145,7 @@ validate_result() {
 recover_and_judge() {
     local status=0 further
     [[ -e $seen/fresh/inventory ]] || take_fresh_inventory
-    as_admin "$recover_command --yes --new-address" >"$BATS_FILE_TMPDIR/recovery" 2>"$seen/recovery.log" </dev/null || status=$?
+    as_admin "$recover_command --yes" >"$BATS_FILE_TMPDIR/recovery" 2>"$seen/recovery.log" </dev/null || status=$?
     cp "$BATS_FILE_TMPDIR/recovery" "$seen/recovery.jsonl"
     echo "$status" >"$seen/status"
     tail -n 1 "$seen/recovery.jsonl" | jq 'del(.detail, .phase, .run_id, .status, .step, .time)' >"$seen/result.json"

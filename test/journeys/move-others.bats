@@ -62,7 +62,7 @@ kill_trial() {
 }
 
 @test "move: from Debian 12 to 13, a trial names what must be repaired, and sends and leaves nothing" {
-    local prepared move_command="$move_command --new-address"
+    local prepared
     PARTS="shop ../orders ../aging"
     start_relay
     build_parts bookworm

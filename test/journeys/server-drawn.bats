@@ -56,7 +56,7 @@ tempt_recovery() {
 }
 
 # bats test_tags=long
-@test "server: settings with the old address or card are named and missing, and with --new-address all serve again" {
+@test "server: with --no-new-address, settings with the old address or card are named and missing, and with --new-address all serve again" {
     local file files=(/etc/nginx/sites-available/bakery /etc/systemd/system/{timetable,guests-snat}.service /usr/local/sbin/guests-up
         /home/tickets/app/.env)
     PARTS="address-firewall address-nat address-listener address-unit address-env address-lookalikes private-log" IMAGE=cloud
@@ -70,7 +70,7 @@ tempt_recovery() {
     follow_advice
     take_fresh_inventory
 
-    recover 1 --yes 2>"$seen/first.log"
+    recover 1 --yes --no-new-address 2>"$seen/first.log"
     echo "$output" >"$seen/first.json"
     run -0 jq -r '.missing[] | .what, .reason' "$seen/first.json"
     assert_output --partial /etc/nftables.conf # the recovery refuses it, so it is not in its place
@@ -79,6 +79,7 @@ tempt_recovery() {
         cmp "$MACHINES"/node-{1,2}"$file"
     done
 
+    recover_command+=" --new-address"
     recover_and_judge address
     assert_equal "$(<"$seen/status")" 0
     for file in "$seen"/before/*.{look,visit}; do

@@ -36,7 +36,7 @@ assert_parts_are_back() {
     local log=$BATS_TEST_TMPDIR/begun
     PACKAGE=$OLD_PACKAGE take_new_host
     on node-9 bash -ec 'cd /home/backups; rm -r caxton; cp -a at-loss caxton'
-    as_admin "$recover_command --yes" >"$log" </dev/null 3>&- &
+    as_admin "$recover_command --yes --same-name" >"$log" </dev/null 3>&- &
     wait_until 900 grep -F '"step":"put_files_back"' "$log"
     on node-2 bash -c 'pkill -KILL --uid 0 --cgroup "$(sed -n "s/^0:://p" "/proc/$(pgrep -of scripts/recover)/cgroup")"'
     wait $! || true

@@ -114,7 +114,7 @@ kill_recovery_when() {
     on node-2 test -e /etc/caxton/config.yaml.recovered
 }
 
-@test "server: a dry run and a rehearsal change nothing, and without a yes nothing of the rest comes back" {
+@test "server: a dry run and a rehearsal change nothing, and neither does a recovery without a yes" {
     begin_with usual
     recover 0 --dry-run
     assert_json '[.lacks, any(.restored[]; .what == "service rest-of-host")]' '[[],true]'
@@ -122,8 +122,8 @@ kill_recovery_when() {
     assert_json '[.checks[].status] | unique' '["ok"]'
     on node-2 test ! -e /usr/sbin/nginx -a ! -e /var/lib/lost-host
 
-    recover 1
-    assert_json 'any(.missing[]; .what == "service rest-of-host" and (.command | endswith("--yes")))' true
+    recover 64
+    on node-2 test ! -e /etc/caxton/config.yaml.recovering
     run ! on node-2 id ada
 }
 

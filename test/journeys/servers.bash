@@ -205,7 +205,7 @@ as_admin() {
     on node-9 ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=error "${LOGIN:-admin}@10.0.0.2" "$1"
 }
 
-recover_command="sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --node-id node-1 --same-name"
+recover_command="sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --node-id node-1"
 
 # follow_advice: admin has the number of ops, so a recovery prints the commands for another login. This types those of the
 # first login. The others become recover_command. Sets LOGIN.

@@ -187,7 +187,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     local-cluster kill node-3
     wait_until 120 names_db
     run -0 jq -c '[.follow_up[] | scan("`(sudo caxton re[^`]*)`")[0]]' "$(grep -l 'had these services' "$state"/incidents/*.json)"
-    assert_output '["sudo caxton recover --kit FILE --node-id node-3 --same-name","sudo caxton remove-node node-3"]'
+    assert_output '["sudo caxton recover --kit FILE --node-id node-3","sudo caxton remove-node node-3"]'
 }
 
 @test "a reboot is told from a command that only names one" {

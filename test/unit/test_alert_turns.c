@@ -179,7 +179,7 @@ static void the_page_of_a_lost_host_names_the_recovery(void **state)
     look_at_node(&scene, "db", true, 70);
     assert_string_equal(told(&scene, 70), "down/db/firing");
     assert_string_equal(cx_json_text_or_empty(json_array_get(scene.notices, 0), "runbook"),
-                        "sudo caxton recover --kit FILE --node-id db --same-name");
+                        "sudo caxton recover --kit FILE --node-id db");
 }
 
 int main(void)

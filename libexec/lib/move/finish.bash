@@ -78,7 +78,7 @@ look_for_finish() {
     [[ ${option[finish]} == - ]] || read_code
     recall_options
     [[ -n ${option[kit]} ]] || give_up usage "no move has prepared this host" "add --kit FILE; this then fetches everything, which takes longer"
-    if [[ ! -t 0 && -z ${option[passphrase_file]} ]] && (: </dev/tty) 2>/dev/null; then open_kit </dev/tty; else open_kit; fi
+    open_kit
     check_this_host
     survey_storage
     choose_moving_node

@@ -77,7 +77,6 @@ look_at_backups() {
     look_at_rest
     has_rest_backup || give_up not_found "the storage has no backup of the rest of ${option[node_id]}, which a move needs" \
         "on the old server: sudo caxton setup --yes --rest-of-host"
-    puts_rest_back || give_up permission "root would run what is in the backups, and nobody has confirmed that" "add --yes"
 }
 
 # confirm_move: a login must not be taken for the lost one's, so this is the question of a recovery.

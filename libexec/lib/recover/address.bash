@@ -58,16 +58,9 @@ offer_new_address() {
     files=$(old_value '[.address_uses[]? | select(.value + "=" | IN($pairs / "\n" | .[] | sub("=.*"; "="))).path] | unique[]
         | gsub("[[:cntrl:]]"; "?")' --arg pairs "$pairs" | name_some)
     if [[ -n $files ]]; then say "these files name the old machine's address or network card, which this one lacks: $files"; fi
-    if [[ -z $plain ]]; then
-        return 0
-    elif ${option[new_address]}; then
-        if can_ask && ! ${option[yes]} && ! is_dry_run && ! ${option[rehearse]}; then
-            way_out=" If this host will get the old address later, answer no, and run the command again with --yes and without --new-address"
-        fi
-        say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
-    elif [[ -n $files ]]; then
-        say "they stay as they are; --new-address replaces $plain"
-    fi
+    [[ -n $plain ]] && ${option[new_address]} || return 0
+    if ! ${option[rehearse]}; then way_out=" If this host will get the old address later, use --no-new-address"; fi
+    say "in all settings, cx replaces $plain, and keeps the originals.$way_out"
 }
 
 # ---- the replacement
@@ -182,7 +175,7 @@ is_switched_off() {
 # advise_on_value PAIRS VALUE: prints how to get rid of an old value in a file.
 advise_on_value() {
     if ! ${option[new_address]} && grep -q "^$2=." <<<"$1"; then
-        echo "to replace it: $recover_line --new-address"
+        echo "to replace it: ${recover_line/ --no-new-address/} --new-address"
     else
         echo "put this host's own in its place, and restart what reads the file; then: $recover_line"
     fi

@@ -11,7 +11,7 @@ option+=([kit]="" [passphrase_file]="" [node_id]="" [at]="" [as_of]="" [repo]=""
     [api_addr]="" [data_dir]="" [cert_dir]="" [log_dir]="" [run_dir]="" [seed]="" [identity]="" [trusted_key]=""
     [ca_passphrase_file]="" [owner]=false [no_settings]=false [start_command]="" [timeout]=2m [force]=false [give_up]="" [rehearse]=false
     [ca_url]="" [dashboard_addr]="" [watcher_addr]="" [data_only]=false [same_name]=false [new_address]=false
-    [without_disk]="")
+    [no_same_name]=false [no_new_address]=false [without_disk]="")
 await_code=timeout
 
 read_options() {
@@ -21,6 +21,9 @@ read_options() {
     read_port_options
     timeout=$(seconds_of "${option[timeout]}")
     [[ -z ${option[node_id]} ]] || is_id "${option[node_id]}" || give_up usage "--node-id: not the name of a node"
+    for word in same_name new_address; do
+        [[ -z ${given[$word]-} || -z ${given[no_$word]-} ]] || give_up usage "--${word/_/-} and --no-${word/_/-} exclude each other"
+    done
     for word in data_dir cert_dir log_dir run_dir; do
         [[ -z ${option[$word]} ]] || option[$word]=$(realpath -ms "${option[$word]}")
     done
@@ -65,9 +68,9 @@ next_line() {
     option[at]=${option[at]:-$at}
     printf 'sudo caxton recover'
     if $was_data_only || ${option[data_only]}; then printf ' --data-only'; fi
-    if has_rest_backup || ${option[same_name]}; then printf ' --same-name'; fi
-    if ${option[new_address]}; then printf ' --new-address'; fi
-    if ${option[no_settings]}; then printf ' --no-settings'; fi
+    for key in same_name no_same_name no_new_address no_settings; do
+        [[ -z ${given[$key]-} ]] || printf ' --%s' "${key//_/-}"
+    done
     for key in kit repo credentials_file ca_passphrase_file at as_of; do
         [[ -z ${option[$key]} ]] || printf ' --%s %q' "${key//_/-}" "${option[$key]}"
     done

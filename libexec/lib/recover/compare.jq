@@ -103,7 +103,7 @@ def judge_volume($host):
 def judge_name($host):
     if $host.named_data == [] then note
     else lack("the lost host was \(.was), and this one is \(.is), so a program does not find its data in \($host.named_data[0])";
-              "run this again with --same-name, and reboot") end;
+              "run this again with --same-name in place of --no-same-name, and reboot") end;
 
 # ---- mounts and swap
 

@@ -75,7 +75,7 @@ confirm_unusual_values() {
         say "$path; you will be asked to confirm them"
         return
     fi
-    can_ask || give_up permission "$path" "confirm them with --yes, or set others with --data-dir and the like, or in $CX_CONFIG"
+    can_ask || give_up usage "$path" "confirm them with --yes, or set others with --data-dir and the like, or in $CX_CONFIG"
     ask "$path. Use them? [y/N] "
     [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done" "set others with --data-dir and the like, or in $CX_CONFIG"
 }

@@ -138,14 +138,14 @@ is_harmless() {
 confirm_files() {
     local name reply=n is_asked=false
     ((${#doubtful[@]})) || return 0
-    ${option[yes]} || is_dry_run || [[ ! -t 0 || ! -t 2 ]] || is_asked=true
+    ${option[yes]} || is_dry_run || ! can_ask || is_asked=true
     complain "root would run or obey these files of backup $backup_id. Whoever had broken into the lost host could have forged them:"
     for name in "${doubtful[@]}"; do
         echo "  $(place_of "$name")${demands_of[$name]:+: ${demands_of[$name]}}" >&2
         [[ $name != @(services/*|elsewhere/etc/default/cx|elsewhere/etc/systemd/*) ]] ||
             LC_ALL=C sed '/^ *#/d; /^$/d; s/[^[:print:]]/?/g; s/^/      /' "$old_host/config/$name" >&2
     done
-    ! $is_asked || read -rp "Restore them? To read them first, look into $old_host/config. [y/N] " reply || echo >&2
+    ! $is_asked || ask "Restore them? To read them first, look into $old_host/config. [y/N] "
     if ${option[yes]} || [[ $reply == [yY]* ]]; then
         put_files "${doubtful[@]}"
     else

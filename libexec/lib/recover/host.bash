@@ -78,16 +78,17 @@ look_at_rest() {
     [[ $(old_value .version) == 1 ]] || give_up invalid "backup $backup_id was made by a newer cx" "install that release on this host"
     compare_systems
     if is_other_cpu; then name_packages_for_cpu; fi
-    if wants_same_name || ${option[rehearse]}; then option[same_name]=true; fi
-    if wants_new_address; then option[new_address]=true; fi
+    if wants_same_name; then option[same_name]=true; fi
+    if wants_new_address; then
+        ! ${option[no_new_address]} || give_up exists "--no-new-address: the settings have got this host's address already" "begin again on an empty host"
+        option[new_address]=true
+    fi
     if ${option[data_only]}; then
         ! has_consent || give_up exists "--data-only: this recovery has begun to put all files back" "begin again on an empty host"
         rest_mode=aside
-    elif has_consent || ${option[yes]} || is_dry_run || can_ask; then
+    else
         rest_mode=back
         widen_machine
-    else
-        rest_mode=unconfirmed
     fi
 }
 
@@ -117,9 +118,9 @@ check_room() {
     unless_forced cant_create "this host has too little room for ${option[node_id]}" "take a host with a larger disk; or --force tries anyway"
 }
 
-# confirm_rest QUESTION: the one question. It covers all that root will run.
+# confirm_rest QUESTION: the one question. It covers all that root will run, the old name and the new address. Later runs go by the progress.
 confirm_rest() {
-    local needed_bytes taker="this host" question
+    local needed_bytes taker="this host" name="" question
     if has_consent; then
         option[yes]=true
     elif has_rest_backup && [[ ! -e $host_config.recovering ]]; then
@@ -128,13 +129,14 @@ confirm_rest() {
         if ! puts_rest_back && { is_no_upgrade || is_other_cpu; }; then set -- "Go on with this system?${1:+ $1}"; fi
     fi
     if puts_rest_back && ! has_consent; then
-        question="Make this host ${option[node_id]}, with the host name $(read_old_name)?${1:+ $1}"
+        ${option[no_new_address]} || option[new_address]=true
+        ${option[no_same_name]} || option[same_name]=true name=$(read_old_name)
+        question="Make this host ${option[node_id]}${name:+, with the host name $name}?${1:+ $1}"
         if ${option[rehearse]}; then taker="the copy" question="Rehearse the recovery of ${option[node_id]} in the copy? This host stays as it is."; fi
         say "$taker gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
             "Root will run what is among them, also what an intruder has left; after a break-in, use$([[ ${0##*/} != move ]] || echo " caxton recover") --data-only"
         announce_ufw
         warn_of_numbers
-        if can_ask && ! ${option[yes]}; then option[same_name]=true option[new_address]=true; fi
         offer_new_address
         confirm "$question"
         option[yes]=true
@@ -157,9 +159,6 @@ rebuild_host() {
         run_steps packages files
     elif [[ $rest_mode == aside ]]; then
         run_steps aside
-    elif [[ $rest_mode == unconfirmed ]] && is_rest_pending; then
-        note_lack_of_consent
-        add_missing "service $rest" "root would run what is in it, and nobody has confirmed that" "${recover_line/ --same-name/} --same-name --yes"
     fi
 }
 

@@ -32,7 +32,7 @@ open_kit() {
     keep_scratch_in_memory
     kit_dir=$scratch/kit
     if [[ -z ${option[passphrase_file]} ]]; then
-        [[ -t 0 ]] || give_up usage "the kit's passphrase is missing" "--passphrase-file FILE, or run this on a terminal"
+        can_ask || give_up usage "the kit's passphrase is missing" "--passphrase-file FILE, or run this on a terminal"
         passphrase=$(
             use_terminal
             IFS= read -rsp "passphrase of the kit: " passphrase || true

@@ -214,7 +214,7 @@ report_refusals() {
         if grep -qFx -- "$path" "$kept/tried"; then
             state="was not restored" advice="compare it with ${kept}/old$path, and take over what you need"
             if ! ${option[new_address]} && [[ -f $kept/old$path && -n $(list_uses_in_text "$(pair_lost_values | sed '/=$/d')" <"$kept/old$path") ]]; then
-                advice="to put in this host's address and card: $recover_line --new-address; or $advice"
+                advice="to put in this host's address and card: ${recover_line/ --no-new-address/} --new-address; or $advice"
             fi
         else
             [[ -e $path ]] || continue

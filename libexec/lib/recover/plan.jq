@@ -15,7 +15,7 @@
 def host_of: sub("^https://"; "") | sub(":[0-9]+$"; "");
 def among($list): . as $item | any($list[]; . == $item);
 def refuse($code; $message; $hint): {error: {code: $code, message: $message, hint: $hint}};
-def line($name): "sudo caxton recover --kit FILE --node-id \($name) --same-name";
+def line($name): "sudo caxton recover --kit FILE --node-id \($name)";
 
 . as $in
 | (if .own.is_node or .is_ahead then .wanted else null end) as $self

@@ -24,7 +24,6 @@
 #   format, node_id, lost, at, data_only, kept   what the first run has decided
 #   backups, scratch   the chosen backups, and the $scratch that their paths are in
 #   held_since         no job or agent starts while it is there (lib/config/recovery.h)
-#   lacks_consent      nobody could be asked about the rest of the host
 #   same_name          this host is to get the name of the lost one
 #   new_address        its settings are to get this host's address and network card
 #   awaits_restart     they have got those after programs had started
@@ -204,9 +203,9 @@ list_unfinished_backups() {
     jq -r '([.backups[].name | strings] - [.done[]? | ltrimstr("service ")])[]' "$recovering"
 }
 
-# list_awaited: prints the data that this host waits for. While nobody has agreed to the rest of the host, it does without.
+# list_awaited: prints the data that this host waits for.
 list_awaited() {
-    jq -r --arg rest "service $rest" '.pending - [select(.lacks_consent) | $rest] | .[] | select(test("^(node$|service |data of )"))' "$recovering"
+    jq -r '.pending[] | select(test("^(node$|service |data of )"))' "$recovering"
 }
 
 is_given_up() { ask_progress 'any(.given_up[]?; . == $name)' "$1"; }
@@ -228,8 +227,7 @@ mark_given_up() {
 # ---- the rest of the host
 
 has_consent() { is_entry_done consent; }
-note_consent() { change_progress '.done = (.done - ["consent"] + ["consent"]) | del(.lacks_consent)'; }
-note_lack_of_consent() { change_progress '.lacks_consent = true'; }
+note_consent() { set_entry_done consent; }
 was_begun_data_only() { ask_progress .data_only; }
 wants_same_name() { ask_progress .same_name; }
 note_same_name() { change_progress '.same_name = true'; }

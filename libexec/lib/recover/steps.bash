@@ -176,7 +176,7 @@ fold_end=take_settings fold_title="restore cx itself, with its certificates and 
 
 is_ca_lost() { [[ $lost != host ]]; }
 is_rehearsal() { ${option[rehearse]}; }
-takes_old_name() { ${option[same_name]} && [[ $rest_mode != unconfirmed ]]; }
+takes_old_name() { ${option[same_name]}; }
 replaces_values() { ${option[new_address]}; }
 
 is_step_wanted() { [[ ${condition_of_step[$1]} == - ]] || "${condition_of_step[$1]}"; }

@@ -51,10 +51,9 @@ export -n rest=rest-of-host # the name of its backup
 export -n facts=""          # host.json, or its draft
 
 # What becomes of the rest of the host:
-#   none         the storage has no such backup, or this host is not to get it
-#   back         it goes back in its place
-#   aside        it goes into $kept/old (--data-only)
-#   unconfirmed  it waits, because nobody can be asked
+#   none   the storage has no such backup, or this host is not to get it
+#   back   it goes back in its place
+#   aside  it goes into $kept/old (--data-only)
 export -n rest_mode=none
 
 # ---- the systems of both hosts (system.bash)

@@ -247,7 +247,7 @@ static char *choose_command(const cx_alerts *alerts, const cx_alert *alert,
     if (rule != NULL && rule->about == CX_ALERT_OF_NODE &&
         (json_is_true(json_object_get(host, "awaits_recovery")) ||
          json_is_true(json_object_get(host, "is_recovering"))))
-        return cx_format("sudo caxton recover --kit FILE --node-id %s --same-name", alert->subject);
+        return cx_format("sudo caxton recover --kit FILE --node-id %s", alert->subject);
     /* systemd lists no unit as failed that has only stopped, and no container. */
     if (rule != NULL && strcmp(rule->runbook, cx_checks[CX_CHECK_FAILED_UNITS].command) == 0 &&
         strcmp(alert->name, "unit_failed") == 0 && strstr(alert->message, " has failed") == NULL)

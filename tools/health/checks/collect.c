@@ -102,7 +102,7 @@ static void complete_answers(cx_api *api, health_answers *answers)
             cx_fail(
                 &answers->node_errors[i], CX_UNAVAILABLE,
                 "%s is lost and not yet recovered: run `sudo caxton recover --kit FILE --node-id "
-                "%s --same-name` on an empty host, or give it up with `sudo caxton remove-node %s`",
+                "%s` on an empty host, or give it up with `sudo caxton remove-node %s`",
                 node->node_id, node->node_id, node->node_id);
         else if (node->api_addr[0] == '\0' && strcmp(node->status, "failed") == 0)
             cx_fail(&answers->node_errors[i], CX_UNAVAILABLE, "%s: the host does not answer",
