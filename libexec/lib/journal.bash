@@ -146,6 +146,7 @@ confirm_commands() {
 
 # begin_run PROCEDURE PARAMETERS: starts a new run. PARAMETERS: a JSON object. The folder of a dry run is temporary.
 begin_run() {
+    pause_ticker
     run_dir=$(exec_runs journal begin "$1" --raw "${dry[@]}" <<<"$2")
     run_id=${run_dir##*/}
     if is_dry_run; then

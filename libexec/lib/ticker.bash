@@ -5,16 +5,17 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # journal.bash declares $scratch
 
-# draw_ticks PID: until the script has ended.
+# draw_ticks PID: until the script has ended. The line appears within two seconds of work, however often the title changes.
 draw_ticks() {
-    local title="" last="" began progress line columns
+    local title="" last="" began progress line columns looks=0 pause=0.5
     columns=$(stty size <&2) || columns=0
     columns=${columns##* }
     ((columns > 20)) || columns=80
-    while sleep 1 && kill -0 "$1" 2>/dev/null && { IFS= read -r title <"$ticker/title" || [[ -d $ticker ]]; } 2>/dev/null; do
+    while sleep "$pause" && kill -0 "$1" 2>/dev/null && { IFS= read -r title <"$ticker/title" || [[ -d $ticker ]]; } 2>/dev/null; do
         [[ $title == "$last" ]] || last=$title began=$((SECONDS - 1))
-        [[ -n $title && $((SECONDS - began)) -ge 2 ]] || continue
-        progress=""
+        if [[ -n $title ]]; then looks=$((looks + 1)); else looks=0 pause=0.5; fi
+        ((looks >= 3)) || continue
+        progress="" pause=1
         { IFS= read -r progress <"$CX_PROGRESS_FILE"; } 2>/dev/null || true
         printf -v line '%d:%02d' $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
         # The time left comes last, and matters more than the title.

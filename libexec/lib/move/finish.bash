@@ -16,10 +16,12 @@ code=""
 read_code() {
     local text=${option[finish]}
     if [[ $text == - && -t 0 ]]; then
+        pause_ticker
         ask "Code of the hand-over: "
         text=$reply
     fi
     if [[ $text == - ]]; then
+        tick "wait for the code of the hand-over"
         code=$(find_code) || give_up invalid "the hand-over has printed no code, so nothing was changed here" \
             "its own messages say why. On the old server, sudo caxton move --hand-over goes on, or prints the code again"
     else
@@ -90,6 +92,7 @@ look_for_finish() {
         [[ $begun_with == "$code" ]] || give_up exists "this host has become ${option[node_id]} without the code $code" "run this on the new server"
         return
     fi
+    tick "check the code"
     list_newest
     is_code_valid "$code" || give_up invalid "$(describe_void_code)" "$void_code_hint"
     if [[ -n $begun_with && $begun_with != "$code" ]]; then drop_void_finish; fi

@@ -247,6 +247,7 @@ hand_over() {
         say "an earlier hand-over was interrupted, so everything is started again first"
         start_again
     fi
+    tick "check the storage, and what stays behind"
     check_forward_address
     check_ready
     confirm_hand_over

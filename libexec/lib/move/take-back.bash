@@ -70,6 +70,7 @@ has_own_ssh_key() {
 
 refuse_living_successor() {
     local address addresses reason message="the new server still answers" hint="switch it off, and run this again"
+    tick "ask whether the new server is off"
     mapfile -t addresses < <(list_successor_addresses)
     reason=$(list_answers "${addresses[@]}" </dev/null | sort | name_some)
     [[ -n $reason ]] || return 0

@@ -13,6 +13,7 @@ reminder_seconds=$((4 * 3600))
 look_for_successor() {
     successor=yes
     [[ $(hand_over_value .has_successor) != true ]] || return 0
+    tick "look for the new server in the storage"
     successor=$({ cx-backup records --dry-run --json 2>&1 || true; } | jq -rs '
         if any(.[].destinations[]?; .key_refused or (.reason // "" | contains("its certificate is revoked"))) then "yes" elif any(.ok) then "no"
         else first(.[] | (.error.message?, .destinations[]?.reason) | strings) // "it gives no answer" end')

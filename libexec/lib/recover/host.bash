@@ -69,6 +69,7 @@ fetch_facts() {
 }
 
 look_at_rest() {
+    tick "read what ${option[node_id]} had"
     kept=$(jq -r .kept "$recovering") facts=$scratch/old-host.json
     if was_begun_data_only; then option[data_only]=true; fi
     may_change_system && choose_backup "$rest" || return 0
@@ -92,16 +93,27 @@ look_at_rest() {
     fi
 }
 
-# measure_needs: prints the bytes that all backups and packages will take on the root disk. A dump is stored, and then loaded.
+# measure_dumps NAME: prints the bytes of that backup beside its files. A dump is stored, and then loaded.
+measure_dumps() {
+    choose_backup "$1"
+    cx-restore plan "${backup_options[@]}" --target "$kept/old" --config /dev/null 2>/dev/null |
+        jq '.components[] | select(.name != "files") | if .name == "streams" then 2 * .bytes else .bytes end' || true
+}
+
+measure_files() { # NAME
+    choose_backup "$1"
+    count_files | jq '.bytes + .aside_bytes'
+}
+
+# measure_needs: prints the bytes that all backups and packages will take on the root disk. Most of the time goes into waiting for
+# the storage, and providers allow about ten connections.
 measure_needs() {
     local name
+    write_plan '{untouched: $disks}'
     while IFS= read -r name; do
-        choose_backup "$name"
-        cx-restore plan "${backup_options[@]}" --target "$kept/old" --config /dev/null 2>/dev/null |
-            jq '.components[] | select(.name != "files") | if .name == "streams" then 2 * .bytes else .bytes end' || true
-        [[ -n $name ]] || continue
-        write_plan '{untouched: $disks}'
-        count_files | jq '.bytes + .aside_bytes'
+        while (($(jobs -pr | wc -l) > 4)); do nap 0.1; done
+        measure_dumps "$name" &
+        if [[ -n $name ]]; then measure_files "$name" & fi
     done < <(jq -r '.backups[] | .name // ""' "$recovering")
     if puts_rest_back; then
         old_value '1.3 * (.packages[] | select(.name | IN(($absent / "\n")[])).bytes)' --arg absent "$(list_absent_packages)"
@@ -111,6 +123,7 @@ measure_needs() {
 # check_room: sets needed_bytes.
 check_room() {
     local free reason=""
+    tick "measure what this host needs"
     needed_bytes=$(measure_needs | jq -s 'add // 0 | ceil' | integer)
     free=$(df --output=source,avail --block-size 1 / /var/lib /srv /home /opt /usr 2>/dev/null | sort -u | awk '{sum += $2} END {printf "%.0f\n", sum}' | integer)
     # shellcheck disable=SC2034 # unless_forced reads it

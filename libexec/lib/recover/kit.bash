@@ -15,8 +15,9 @@ keep_scratch_in_memory() {
         [[ -w $directory && $(stat -f -c %T "$directory") == @(tmpfs|ramfs) ]] && break
     done
     [[ -n $directory ]] || give_up unavailable "there is no tmpfs, and the kit's keys must not reach a disk" "mount -t tmpfs tmpfs /dev/shm"
+    pause_ticker
     rm -rf "$scratch"
-    scratch=$(mktemp -d "$directory/cx-procedure-XXXXXX")
+    ticker="" scratch=$(mktemp -d "$directory/cx-procedure-XXXXXX")
     write_pid "$scratch/pid.new"
     exec {lock}<"$scratch/pid.new"
     flock "$lock"
@@ -42,6 +43,7 @@ open_kit() {
         option[passphrase_file]=$scratch/passphrase
         (umask 077 && printf '%s\n' "$passphrase" >"$scratch/passphrase")
     fi
+    tick "open the kit"
     if is_dry_run; then words=(--config /dev/null); fi # on a node, it would note where the kit is
     cx-backup kit open "${words[@]}" --passphrase-file "${option[passphrase_file]}" --output "$kit_dir" --json -- "${option[kit]}" >"$scratch/kit.json"
 }

@@ -69,6 +69,7 @@ start_copy() {
     trap 'exit 143' TERM
     trap 'exit 129' HUP
     say "starting a copy of this host that reaches no other host"
+    tick "start the copy"
     boot_copy || give_up unavailable "$(<"$scratch/reason")" "a rehearsal needs namespaces and overlay file systems, as a virtual machine has them"
     [[ ! -e $scratch/in-memory ]] || say "the restored data must fit into half of the memory. For more, mount ext4 or XFS at ${copy_changes%/*}"
 }
@@ -101,6 +102,7 @@ enter_rehearsal() {
     keep_scratch_in_memory # a unit may see another /tmp
     start_copy
     hand_in_files
+    pause_ticker
     # Bash handles a signal at once only in `wait`.
     run_in_copy "${script_arguments[@]}" <&0 &
     wait $!
