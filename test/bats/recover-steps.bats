@@ -163,7 +163,7 @@ END
     run -0 inside recover <<'END'
         parse_options --quiet --node-id shop
         known_addresses() { echo '["192.0.2.1:8080", "192.0.2.2:8080"]'; }
-        for name in lost_ports_state refuse_unseen_members; do eval "$name() { :; }"; done
+        refuse_unseen_members() { :; }
         confirm_rest() { echo "$1"; }
         lost=cluster CX_CONFIG=$PWD/config.yaml
         echo '{"hosts": []}' | tee "$scratch/survey.json" >"$scratch/present.json"

@@ -28,23 +28,10 @@ list_host_keys() {
     cat /etc/ssh/ssh_host_*_key.pub /dev/null
 }
 
-list_ssh_ports() {
-    { sshd -G || sshd -T || true; } 2>/dev/null | awk '$1 == "port" && $2 != 22 {print $2} END {print 22}'
-}
-
-# ask_host_key ADDRESS PORT: prints whether that sshd has this host's keys: same, other, or silent. Nobody logs in. ssh-keyscan
-# would not do, since it does not check that the server has the private key.
+# ask_host_key ADDRESS PORT: prints whether that sshd has this host's keys: same, other, or silent.
 ask_host_key() {
-    local answer
     list_host_keys | sed 's/^/old /' >"$scratch/host-keys"
-    [[ -s $scratch/host-keys ]] || { echo silent && return; }
-    answer=$(timeout 15 ssh -v -n -F /dev/null -o BatchMode=yes -o ConnectTimeout=5 -o PreferredAuthentications=none -o HostKeyAlias=old \
-        -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o "GlobalKnownHostsFile=$scratch/host-keys" -p "$2" -l nobody "$1" true 2>&1) || true
-    case $answer in
-        *$'\ndebug1: SSH2_MSG_NEWKEYS received'*) echo same ;;
-        *$'\nHost key verification failed'*) echo other ;;
-        *) echo silent ;;
-    esac
+    if [[ -s $scratch/host-keys ]]; then ask_sshd "$scratch/host-keys" "$@"; else echo silent; fi
 }
 
 takes_connection() { # ADDRESS PORT SECONDS

@@ -2,6 +2,8 @@
 # shellcheck shell=bash
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/alive.bash"
 
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"
@@ -109,6 +111,7 @@ read_members() {
 
 find_living() {
     local known address deadline=$((SECONDS + 30))
+    tick "ask the hosts of the cluster"
     kit_owner "$kit_dir" "$scratch/owner"
     # With --at or --as-of, the survey lacks what the hosts have stored since. A second cluster must not come of that.
     if [[ -n ${option[at]}${option[as_of]} ]]; then survey_present; fi >"$scratch/present.json"
@@ -148,6 +151,21 @@ refuse_unseen_members() {
     else
         unless_forced unavailable "$message" "--seed HOST names a living host. If all are lost, add --force"
     fi
+}
+
+# refuse_living_hosts: a cluster that begins again gives up the other hosts, too. Those may have been installed anew at their
+# addresses, so only their own keys count.
+refuse_living_hosts() {
+    local name reason
+    if [[ -e $CX_CONFIG.recovering ]] || ${option[rehearse]}; then return 0; fi
+    tick "ask whether ${option[node_id]} still lives"
+    reason=$(find_living_sshd "${option[node_id]}")
+    unless_forced exists "${option[node_id]} seems to be alive" \
+        "to replace it: sudo caxton move --kit FILE. To try a recovery: --rehearse. Otherwise switch it off, or add --force"
+    reason=$(for name in $(plan_value 'select(.lost == "cluster").others[]' | ids_only); do
+        find_living_sshd "$name" | sed -n '/with its host keys$/p' &
+    done | sed -n 1p)
+    unless_forced exists "another host of the cluster is alive" "start its node, and let this host through its firewall. Otherwise switch it off, or add --force"
 }
 
 # find_ca: prints the address at which the kit's CA answers, if it does.
@@ -252,6 +270,7 @@ unless_forced() {
 # plain files stay.
 read_old_host() {
     local backup=() status
+    tick "read the configuration of ${option[node_id]}"
     mkdir -p "$scratch/old"
     mapfile -t backup < <(jq -r '.[] | select(.name == null and .opens) | .id, .repo, .trusted_key' "$scratch/backups.json")
     ((${#backup[@]})) || return 0

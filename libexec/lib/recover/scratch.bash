@@ -54,6 +54,7 @@ scratch_own=(
     options.yaml    # the directories of the options, while there is no configuration
     kit-config.json # the configuration in the kit
     present.json    # the storage as it is now, in spite of --as-of
+    "sshd-*"        # the host keys and facts of a host that seems lost
     answers         # what the known addresses have answered
     members.json    # the members that a living node knows
     backups.json    # the backups to restore
