@@ -53,7 +53,7 @@ made_key_file() {
 
 # ask_for_ssh_key: prints it.
 ask_for_ssh_key() {
-    local made default="make a new key"
+    local made line default="make a new key"
     made=$(made_key_file)
     [[ ! -s $made ]] || default="the key that was made before"
     prompt "File with the private ssh key [$default]: "
@@ -61,12 +61,15 @@ ask_for_ssh_key() {
         read_clean "$(full_path "$reply")"
         return
     fi
-    if [[ ! -s $made ]]; then
+    if [[ -s $made ]]; then
+        tell "If your provider refuses the next line, give it only the part from ssh-ed25519 on."
+    else
         ssh-keygen -q -t ed25519 -N '' -C '' -f "$scratch/ssh-key"
         install -m 600 "$scratch/ssh-key" "$made"
     fi
-    tell "Add this line to .ssh/authorized_keys of that account:"
-    (use_terminal && ssh-keygen -y -f "$made" | cut -d ' ' -f 1,2 >&2) # in one line, to be copied
+    tell "Add this line, which allows only SFTP, to .ssh/authorized_keys of that account:"
+    line="restrict,command=\"internal-sftp\" $(ssh-keygen -y -f "$made" | cut -d ' ' -f 1,2)"
+    (use_terminal && echo "$line" >&2) # in one line, to be copied
     prompt "Press Enter when it is there: "
     cat "$made"
 }

@@ -65,7 +65,7 @@ name_storage() {
 make_key() {
     reply_as_told "File with the private ssh key [make a new key]:"
     await_question "Press Enter when it is there:"
-    made_key=$(grep -o '^ssh-ed25519 [[:graph:]]*' "$screen")
+    made_key=$(grep -o '^restrict,[[:print:]]*' "$screen")
 }
 
 # finish_setup [QUESTION]: gives the server that key, and answers the remaining questions. QUESTION is one that only a lone host gets.
@@ -88,7 +88,7 @@ finish_setup() {
     assert_output --partial /home/ops/recovery-kit.age
     assert_output --partial 'only what the service files list'
     refute_output --regexp 'correct horse|\{"|not recoverable'
-    (($(LC_ALL=C.UTF-8 wc -L <<<"$output") <= 80))
+    (($(grep -v ^restrict, <<<"$output" | LC_ALL=C.UTF-8 wc -L) <= 80))
 }
 
 # are_recoverable NAME COUNT

@@ -96,7 +96,7 @@ patch_now() {
     reply "[y/N]" y
     reply "[make a new key]:"
     await_question "Press Enter when it is there:"
-    grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" | on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
+    grep -o '^restrict,[[:print:]]*' "$screen" | on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
     reply "Press Enter when it is there:"
     for name in nginx postgresql redis; do reply "Look after $name on node-1? [Y/n]"; done
     reply "Watch it all the same? [y/N]"

@@ -147,7 +147,7 @@ answer_storage() {
     reply "[y/N]" y
     reply "[make a new key]:"
     await_question "Press Enter when it is there:"
-    grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" >>"$MACHINES/node-9/home/backups/.ssh/authorized_keys"
+    grep -o '^restrict,[[:print:]]*' "$screen" >>"$MACHINES/node-9/home/backups/.ssh/authorized_keys"
     reply "Press Enter when it is there:"
 }
 

@@ -40,7 +40,7 @@ begin_block() {
 # end_block NAME: the screen has fitted, and was never silent for long, given the share of the CPUs that the machine has had.
 end_block() {
     await_end
-    (($(grep -v cxj1 <<<"$output" | LC_ALL=C.UTF-8 wc -L) <= 80))
+    (($(grep -v ^restrict, <<<"$output" | LC_ALL=C.UTF-8 wc -L) <= 80))
     (($(measure_silence "$1") <= 10 * $(patience))) || fail "the screen was silent for $(measure_silence "$1") s"
 }
 
