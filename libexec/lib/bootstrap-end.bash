@@ -15,8 +15,8 @@ invite() {
         return
     fi
     answer=$(tool cx-ca token create --hosts "${option[hosts]}" --json)
-    # `caxton setup` takes any other token as a sign that the ports are needed.
-    [[ -e $(first_token_file) ]] || jq -r .id <<<"$answer" | write_file "$(first_token_file)"
+    # `caxton setup` takes any other token, and one that --hosts has asked for, as a sign that the ports are needed.
+    [[ -e $(first_token_file) || -n ${given[hosts]-} ]] || jq -r .id <<<"$answer" | write_file "$(first_token_file)"
     invitation=$(jq -r '"echo \(.token) | sudo caxton bootstrap --token-file -"' <<<"$answer")
     is_for_people || jq -c --argjson changed "$changed" --arg time "$(utc_time)" --arg run "$run_id" '{time: $time, run_id: $run, phase: "next", step: "invite",
         status: "ok", detail: {command: "echo \(.token) | sudo caxton bootstrap --token-file -", hosts, expires_at}, $changed}' <<<"$answer"

@@ -52,8 +52,8 @@ first_token_file() {
     echo "$(runs_directory)/.bootstrap-token"
 }
 
-# list_invited: prints who has got a certificate or a token since the first bootstrap, which makes one token and one person's
-# certificate.
+# list_invited: prints who has got a certificate or a token since the first bootstrap, which makes one person's certificate, and
+# without --hosts a token that nobody has asked for.
 list_invited() {
     tool cx-ca list --all --json | jq -r --arg own "$(cx-config get node_id --raw)" '[.certificates[] | select(.how != "renewed")] | sort_by(.issued_at)
         | map(select(.kind == "operator"))[1:] + map(select(.kind == "service" or (.kind == "node" and (.name | IN($own, "ca") | not))))

@@ -16,7 +16,7 @@ list_storage() {
 
 # ask_about_history PLACE: PLACE is the first storage location before the answer, as JSON.
 ask_about_history() {
-    local node url reply=n
+    local node url reply=y
     [[ -n $1 ]] || return 0
     is_moving=$(read_draft policies/backup.yaml .backup.destinations | jq -L "$lib/jq" --argjson old "$1" 'include "setup"; all(place != ($old | place))')
     $is_moving || return 0
@@ -28,7 +28,7 @@ ask_about_history() {
     if ((${#old_storage[@]})); then
         (umask 077 && mkdir -p "$draft/secrets" && printf '%s\n' "${old_storage[@]}" | sort -u >>"$draft/secrets/earlier-storage")
     fi
-    tell "The backups so far stay behind at $(jq -r '.host // .bucket // .path' <<<"$1"). Restores look only in the new storage, so keep the old one until they are copied."
+    tell "The backups so far are at $(jq -r '.host // .bucket // .path' <<<"$1"). Restores look only in the new storage, so keep the old one until they are copied."
     ! $is_asking || prompt "Copy them to the new storage, after its first backups? [Y/n] "
     [[ $reply == [nN]* ]] || will_copy=true
 }

@@ -32,15 +32,15 @@ choose_ports() {
 
 # ask_about_ports IS_FIRST_SET_UP
 ask_about_ports() {
-    local ports invited reply default=n choices="y/N"
-    $1 && $is_asking && [[ -z $wanted_ports$(ports_state) ]] && has_unit caxton.service || return 0
+    local ports invited reply="" default=n choices="y/N"
+    $1 && ! ${option[no_close_ports]} && [[ -z $wanted_ports$(ports_state) ]] && has_unit caxton.service || return 0
     ports=$(list_open_ports | jq -r 'map(tostring) | join(", ")')
     [[ -n $ports && -z $(find_closing_obstacle) ]] || return 0
     invited=$(list_invited | paste -sd ,)
     [[ -z $invited && $(cx-config get bootstrap_expect --raw) == 1 ]] || default=y choices="Y/n"
     explain "cx listens to the network on the ports $ports. A server that stays alone needs none of them: with no, cx closes them until you invite a host.${invited:+ These may need them: ${invited//,/, }.}"
-    until [[ ${reply-} == [yYnN]* ]]; do
-        prompt "Will other servers, people's tools or containers connect to cx? [$choices] "
+    until [[ $reply == [yYnN]* ]]; do
+        ! $is_asking || prompt "Will other servers, people's tools or containers connect to cx? [$choices] "
         reply=${reply:-$default}
     done
     if [[ $reply == [yY]* ]]; then wanted_ports=open; else wanted_ports=closed; fi

@@ -55,9 +55,9 @@ ask_what_to_leave_out() {
     settle_each leave_out take_exclusion "Leave out" nothing "${paths[@]}"
 }
 
-# ask_about_rest IS_FIRST_SET_UP: without a person, a cluster that has backups already gets no larger ones unasked.
+# ask_about_rest IS_FIRST_SET_UP: a cluster that has backups without the rest has said no before, and Enter keeps that answer.
 ask_about_rest() {
-    local obstacle reply=y template=${scripts%/*}/$rest_file
+    local obstacle reply="" default=y choices=Y/n template=${scripts%/*}/$rest_file
     [[ -e $template ]] || template=${scripts%/*}/share/$rest_file # a checkout
     if ${option[no_rest_of_host]}; then
         if has_rest; then rm "$draft/$rest_file"; fi
@@ -70,14 +70,15 @@ ask_about_rest() {
         is_guest || tell "The rest of the hosts can't be saved: $obstacle."
         return
     fi
+    $1 || has_rest || ${option[rest_of_host]} || default=n choices=y/N
     if $is_asking; then
         explain "The rest of a host is every file that no package brings back. With it, one command rebuilds the host on a bare machine."
         show_rest_sizes
-        has_rest || ${option[rest_of_host]} || prompt "Save the rest of each host? [Y/n] "
-    elif ! has_rest && ! ${option[rest_of_host]} && ! $1; then
+        has_rest || ${option[rest_of_host]} || prompt "Save the rest of each host? [$choices] "
+    elif [[ $default == n ]]; then
         give_up usage "--leave-out needs --rest-of-host"
     fi
-    [[ $reply != [nN]* ]] || return 0
+    [[ ${reply:-$default} != [nN]* ]] || return 0
     [[ -e $draft/$rest_file ]] || install -D -m 0644 "$template" "$draft/$rest_file"
     ask_what_to_leave_out
 }

@@ -173,7 +173,7 @@ refused() {
 
 has_asked() { grep -qF "$1" screen; }
 
-@test "setup: after a change of storage, the earlier backups are copied by Enter or by the printed command" {
+@test "setup: after a change of storage, the earlier backups are copied by --yes and by Enter" {
     local old_time sftp words file
     file=$PWD/files/a
     install -D -m 644 /dev/stdin "$file" <<<old
@@ -191,11 +191,10 @@ has_asked() { grep -qF "$1" screen; }
     set_up --storage "s3://bucket?endpoint=$server" --credentials-file keys
     assert_success
     validate_schema setup-cluster
-    words=$(jq -er '.to_copy[].command' <<<"$output")
-    [[ $stderr == *"stay behind"*"$words"* ]] || fail "$stderr"
-    run ! caxton restore --path "$file" --at "$old_time" --target first
-    bash -c "${words#sudo }"
+    assert_json .to_copy '[]'
     caxton restore --path "$file" --at "$old_time" --target first
+    words=$(grep -o 'caxton backup copy .*' <<<"$stderr") # for a setup that is interrupted
+    bash -c "$words"
     assert_equal "$(find first -name a -exec cat {} +)" old
 
     (umask 077 && echo 'a long one' >phrase)
@@ -213,8 +212,9 @@ has_asked() { grep -qF "$1" screen; }
 
 @test "setup: a kit with another passphrase is put aside and named, and the status reminds of it, too" {
     (umask 077 && printf '\xEF\xBB\xBFthe first café \r\n\r\n' >first && echo 'the second one' >second)
-    set_up --storage "$PWD/backups" --kit kit --passphrase-file first
+    set_up --storage "$PWD/backups" --passphrase-file first
     assert_success
+    mv recovery-kit.age kit
     set_up --kit kit --passphrase-file second
     assert_success
     [[ $stderr == *"$PWD/kit.old-1"* ]] || fail "$stderr"

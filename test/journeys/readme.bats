@@ -384,9 +384,9 @@ assert_members() { # NAME COUNT
 }
 
 # bats test_tags=long
-@test "lone server: Enter keeps the ports open for a further certificate or token, and --yes for the line of bootstrap" {
+@test "lone server: Enter keeps the ports open for a further certificate or token, and --no-close-ports for the line of bootstrap" {
     begin_alone node-5
-    as_user node-4 'sudo caxton setup --yes' >&2
+    as_user node-4 'sudo caxton setup --yes --no-close-ports' >&2
     assert_open node-4
     has_ports_note node-4
     as_user node-4 'sudo caxton setup --open-ports' >&2
@@ -411,7 +411,7 @@ assert_members() { # NAME COUNT
     as_user node-4 'ssh-keygen -q -t ed25519 -N "" -f key; echo correct horse >passphrase; cat key.pub' |
         on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
     as_user node-4 "sudo caxton bootstrap --reconfigure --hosts 0 --watcher-addr :9181
-        echo $HOOK/page | sudo caxton setup --yes --notify-file - --no-rest-of-host --storage sftp://backups@10.0.0.9/~/caxton --credentials-file key \
+        echo $HOOK/page | sudo caxton setup --yes --no-close-ports --notify-file - --no-rest-of-host --storage sftp://backups@10.0.0.9/~/caxton --credentials-file key \
         --host-key '$(cut -d ' ' -f 1,2 "$MACHINES/node-9/etc/ssh/ssh_host_ed25519_key.pub")' --kit recovery-kit.age --passphrase-file passphrase" >&2
     : >"$HOOKED/received"
 
