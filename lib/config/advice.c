@@ -61,7 +61,7 @@ bool cx_advise_configuration(cx_err *err, const char *path)
                 : "this machine is no node: write cluster, api_addr and ca_url into "
                   "~/.config/caxton/config.yaml, as /usr/share/doc/cx/doc/operators.md shows");
     return cx_hint(err,
-                   "this host is not a node yet: %scaxton bootstrap; or, to take the place of "
+                   "this host is not a node yet: %scaxton setup; or, to take the place of "
                    "another server, caxton move or caxton recover. "
                    "--config FILE or $CX_CONFIG names another configuration",
                    cx_as_root());

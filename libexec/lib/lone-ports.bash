@@ -1,4 +1,4 @@
-# lone-ports.bash: closes the ports of a host that is alone, and opens them again; sourced by start.bash.
+# lone-ports.bash: closes the ports of a host that is alone, and opens them again; sourced by ports.bash.
 #
 # config.yaml.ports has the choice, and every program obeys it (lib/config/config_ports.c). Its state is `closing` or `opening`
 # until the daemons have restarted, so that the same command finishes an interrupted change.

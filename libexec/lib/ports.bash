@@ -5,6 +5,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=lone-ports.bash
+source "${BASH_SOURCE[0]%/*}/lone-ports.bash"
 
 daemon_defaults=/etc/default/cx
 
@@ -195,12 +197,13 @@ list_ca_port() {
 # need_free_ports GIVE_UP CONFIG CA_URL [WORD]: calls GIVE_UP if a port that this host will use can't be had, with a hint that has
 # WORD and options for free ports. CA_URL is empty on a host without the CA.
 need_free_ports() {
-    local ports=() found reason words
+    local ports=() found reason words any=0.0.0.0
+    [[ $(ports_state "$2.ports") != clos* ]] || any=127.0.0.1
     mapfile -t ports < <(
         [[ -z ${option[dashboard_addr]+there} ]] || list_watcher_ports "$2"
         [[ -z $3 ]] || list_ca_port "$3" "$2"
     )
-    ports=("${ports[@]/=:/=0.0.0.0:}")
+    ports=("${ports[@]/=:/=$any:}")
     found=$(answer cx-join ports --config "$2" "${ports[@]/#/--also=}" --json)
     found=$(jq -c --arg url "${3%:*}" '.unusable | map(.words = if .free_port == null then null else
         "--\(.name) \(if .name == "ca-url" then $url else .address | sub(":[0-9]+$"; "") end):\(.free_port)" end)' <<<"$found")

@@ -13,7 +13,8 @@ is_only_for_ports() {
     for name in "${!given[@]}"; do
         [[ $name == @(close_ports|open_ports|yes|dry_run|json|table|quiet|quiet_on_success|verbose|config|timeout) ]] || return 1
     done
-    ! ${option[yes]} || ! follows_settings || has_backups
+    ${option[yes]} || return 0
+    [[ -e ${CX_CONFIG:-/etc/caxton/config.yaml} ]] && { ! follows_settings || has_backups; }
 }
 
 # choose_ports: by the options. A change that was interrupted is finished.

@@ -6,13 +6,11 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=ports.bash
 source "${BASH_SOURCE[0]%/*}/ports.bash"
-# shellcheck source=lone-ports.bash
-source "${BASH_SOURCE[0]%/*}/lone-ports.bash"
 
 declare timeout service_config
 
 # lock_host [SECONDS]: allows one bootstrap, recovery or move at a time on this host. It waits so long for another one.
-# shellcheck disable=SC2120 # only a move waits
+# shellcheck disable=SC2120 # most callers do not wait
 lock_host() {
     ! is_dry_run || return 0
     CX_RUNS=$(runs_directory --log-dir "${option[log_dir]:-/var/log/caxton}" --cluster "${option[cluster]}") # there may be no configuration yet

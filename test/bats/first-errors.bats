@@ -156,7 +156,7 @@ hints() {
     for command in "cx-gossip members" "cx-agents list" "cx-queue stats" "cx-node run" "cx-join verify"; do
         # shellcheck disable=SC2086 # words
         hint_for 0:0 $command
-        [[ $hint == "this host is not a node yet: caxton bootstrap;"* ]] || fail "$command: $hint"
+        [[ $hint == "this host is not a node yet: caxton setup;"* ]] || fail "$command: $hint"
     done
 }
 

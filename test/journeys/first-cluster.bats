@@ -31,8 +31,8 @@ allow_key() {
     on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
 }
 
-# make_hosts NAME…: node-1 and these.
-make_hosts() {
+# make_machines NAME…: node-1 and these.
+make_machines() {
     local name
     for name in node-{1..4}; do
         [[ ! -e $MACHINES/$name.pid ]] || power_off "$name"
@@ -46,6 +46,12 @@ make_hosts() {
     for name in node-1 "$@"; do
         on "$name" tee -a /etc/hosts <<<'10.0.0.254 ntfy.example.org'
     done
+}
+
+# make_hosts NAME…: node-1 invites hosts, and these join.
+make_hosts() {
+    local name
+    make_machines "$@"
     enter node-1 "$(block "$page" "Add hosts")"
     await_end
     assert_output --partial "sudo caxton setup"
@@ -68,13 +74,12 @@ make_key() {
     made_key=$(grep -o '^restrict,[[:print:]]*' "$screen")
 }
 
-# finish_setup [QUESTION]: gives the server that key, and answers the remaining questions. QUESTION is one that only a lone host gets.
+# finish_setup: gives the server that key, and answers the remaining questions.
 finish_setup() {
     allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
     reply_as_told "Look after postgresql on node-1? [Y/n]"
     reply_as_told "Website [no more]:"
-    (($# == 0)) || reply_as_told "$1"
     reply_as_told "Save the rest of each host? [Y/n]" n # servers.bash says yes
     reply_as_told "Directory [no more]:" /srv/files
     reply_as_told "Directory [no more]:"
@@ -125,8 +130,8 @@ bring_back() {
     assert_equal "$(on node-4 runuser -u postgres -- psql -XAt shop -c 'SELECT count(*) FROM orders')" 1000
 }
 
-@test "first cluster: one host pages and is recoverable after two commands, and comes back from its kit" {
-    make_hosts
+@test "first cluster: one host pages and is recoverable after one command, and comes back from its kit" {
+    make_machines
     enter node-1 "$(block "$tutorial" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:1/topic
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
@@ -135,7 +140,7 @@ bring_back() {
     reply_as_told "Heartbeat [none]:" "$HOOK/beat"
     name_storage
     make_key
-    finish_setup "Will other servers, people's tools or containers connect to cx? [y/N]"
+    finish_setup
     are_recoverable node-1 1
     has_received /beat .
     keep_kit

@@ -50,11 +50,11 @@ renews() {
         assert_output ""
     done
 
-    line=$(follow node-1 README.md "On your servers" | jq -r 'select(.step == "invite").detail.command')
+    line=$(follow node-1 doc/install.md "The cluster" | jq -r 'select(.step == "invite").detail.command')
     as_user node-2 "$line" >&2
 
     # A busy test machine fails the check of the CPU, and with it the status.
-    run -0 --separate-stderr follow node-2 README.md "On your servers" 3 's/^/sudo /; s/caxton status/& || [ $? = 1 ]/'
+    run -0 --separate-stderr follow node-2 README.md "On your servers" 2 's/^/sudo /; s/caxton status/& || [ $? = 1 ]/'
     assert_json 'select(.members) | [.members[].status]' '["alive","alive"]'
 }
 

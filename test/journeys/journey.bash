@@ -145,11 +145,11 @@ follow() {
 # shellcheck disable=SC2034 # for the journeys
 passphrase_from_file='s/--kit recovery-kit.age/& --passphrase-file passphrase/'
 
-# make_cluster COUNT [OPTION…]: of node-1 to node-COUNT, as the README says. The OPTIONs are for the first host's bootstrap.
+# make_cluster COUNT [OPTION…]: of node-1 to node-COUNT, as doc/install.md says. The OPTIONs are for the first host's bootstrap.
 make_cluster() {
     local number line options=("${@:2}")
     (($1 <= 3)) || options+=(--hosts $(($1 - 1)))
-    line=$(follow node-1 README.md "On your servers" 1 "s|\$| ${options[*]}|") || return
+    line=$(follow node-1 doc/install.md "The cluster" 1 "s|\$| ${options[*]}|") || return
     line=$(jq -r 'select(.step == "invite").detail.command' <<<"$line")
     for ((number = 2; number <= $1; number++)); do
         as_user "node-$number" "$line" >&2

@@ -23,7 +23,7 @@ setup_file() {
     add_site php 'root /mnt; location /phpmyadmin { proxy_pass http://127.0.0.1:3001; } location ~ \.php$ { include snippets/app.conf; }'
     add_site pool "$login"' location / { uwsgi_pass pool; }'
     add_site plain 'location = / { return 302 /login; } location /login { return 200; } location /api { proxy_pass http://127.0.0.1:3000; }'
-    follow node-1 doc/your-server.md "Start cx" >&2
+    follow node-1 doc/install.md "The cluster" >&2
 }
 
 set_up() { as_user node-1 "sudo caxton setup --yes $*" </dev/null >/dev/null; }

@@ -88,7 +88,7 @@ patch_now() {
 }
 
 @test "one host: setup offers the sites of nginx, and takes those that answer" {
-    follow node-1 doc/your-server.md "Start cx"
+    follow node-1 doc/install.md "The cluster"
     enter node-1 "$(block doc/your-server.md "Set it up")"
     reply "Notify [nobody]:" http://ntfy.example.org:8000/topic
     reply "Heartbeat [none]:" "$HOOK/beat"

@@ -72,7 +72,7 @@ assert_cluster_works() {
 
 @test "ports: bootstrap names those that a stranger reaches, also one that the watcher has chosen" {
     local port ports
-    enter node-1 "$(block doc/your-server.md "Start cx")"
+    enter node-1 "$(block doc/install.md "The cluster")"
     await_end
     assert_equal "ports=$(list_ports node-1)" "$(block doc/reference/firewall.md "A firewall" | grep ^ports=)"
     assert_regex "$output" " $(list_ports node-1 | sed 's/,/, /g')\\. .*doc/install.md#ports"

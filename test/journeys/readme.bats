@@ -74,7 +74,7 @@ break_three_things() {
     make_cluster 3
 
     # A busy test machine fails the check of the CPU, and with it the status.
-    run --separate-stderr follow node-1 README.md "On your servers" 3 's/^caxton status/& || [ $? = 1 ]/'
+    run --separate-stderr follow node-1 README.md "On your servers" 2 's/^caxton status/& || [ $? = 1 ]/'
     assert_success
     assert_json 'select(.members) | [.members[] | [.node_id, .status]] | sort' '[["node-1","alive"],["node-2","alive"],["node-3","alive"]]'
     for name in node-{1,2,3}; do
@@ -313,13 +313,13 @@ begin_alone() {
     : >"$HOOKED/received"
     new_machines node-4 "$@"
     put_off_timers node-4
-    line=$(follow node-4 README.md "On your servers" 1 | jq -r 'select(.step == "invite").detail.command')
+    line=$(follow node-4 doc/install.md "The cluster" 1 | jq -r 'select(.step == "invite").detail.command')
     as_user node-4 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
 }
 
 # press_enter_in_setup: at every question.
 press_enter_in_setup() {
-    enter node-4 "$(block README.md "On your servers" 2)"
+    enter node-4 "$(block README.md "On your servers" 1)"
     while wait_until 180 is_asked_anything && kill -0 "$terminal" 2>/dev/null; do reply ""; done
     await_end
 }
@@ -351,7 +351,7 @@ assert_members() { # NAME COUNT
     assert_equal "$(on "$1" cx-gossip members --status alive --json | jq .count)" "$2"
 }
 
-@test "readme: after two commands with Enter, a lone server listens only on loopback, until it invites a host" {
+@test "readme: after bootstrap and a setup with Enter, a lone server listens only on loopback, until it invites a host" {
     local port
     begin_alone node-5
     as_user node-4 'sudo caxton edit alerts --merge -' >&2 <<<"alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK/page'}}}"

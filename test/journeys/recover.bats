@@ -280,7 +280,7 @@ assert_works() {
 
 @test "recover: the kit is made on the first day, and the hosts that join later are recoverable" {
     local line node machine
-    line=$(follow node-1 README.md "On your servers" 1 | jq -r 'select(.step == "invite").detail.command')
+    line=$(follow node-1 doc/install.md "The cluster" 1 | jq -r 'select(.step == "invite").detail.command')
     write_files node-1
     write_settings >&2
     follow node-1 doc/backup-storage.md "An S3 bucket" 1 \

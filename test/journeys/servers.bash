@@ -152,19 +152,18 @@ answer_storage() {
 }
 
 answer_rest_and_kit() {
-    reply_to_all "Save the rest of each host? [Y/n]" # the websites and the ports come before it
+    reply_to_all "Save the rest of each host? [Y/n]" # the websites come before it
     reply "Leave out [no more]:"
     reply "Kit [recovery-kit.age]:"
     reply "Passphrase, of 8 characters or more:" 'correct horse'
     reply "The same again:" 'correct horse'
 }
 
-# set_up_server SERVICE…: the tutorial's two commands, with Enter wherever that is an answer. cx is to find these services.
+# set_up_server SERVICE…: the tutorial's command, with Enter wherever that is an answer. cx is to find these services.
 set_up_server() {
     local name
     install_cx node-1
     put_off_timers node-1
-    follow node-1 doc/your-server.md "Start cx" >&2
     enter node-1 "$(block doc/your-server.md "Set it up")"
     reply "Notify [nobody]:"
     reply "Heartbeat [none]:"

@@ -58,7 +58,7 @@ sql() {
     wait_until 60 sql 'CREATE TABLE orders AS SELECT 7 AS id'
     started=$(sql 'SELECT pg_postmaster_start_time()')
 
-    line=$(follow node-1 README.md "On your servers" 1 's/$/ --hosts 3/')
+    line=$(follow node-1 doc/install.md "The cluster" 1 's/$/ --hosts 3/')
     jq -r 'select(.step == "invite").detail.command' <<<"$line" >"$BATS_FILE_TMPDIR/invitation"
     for name in node-{2,3}; do
         as_user "$name" "$(<"$BATS_FILE_TMPDIR/invitation")" >&2
@@ -66,7 +66,7 @@ sql() {
     follow node-1 "$page" "Start from a directory" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     # A line is one command: none has a second one behind `;` or `&&`.
-    run -0 cat <(block README.md "On your servers") "$BATS_FILE_TMPDIR"/invitation{,} <(block "$page" "Start from a directory")
+    run -0 cat <(block doc/install.md "The cluster") "$BATS_FILE_TMPDIR"/invitation{,} <(block "$page" "Start from a directory")
     refute_output --regexp ';|&&'
     ((${#lines[@]} <= 10))
     has_come /your-secret-topic test

@@ -285,7 +285,7 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     new_machines --empty node-4 node-5
     truncate -s 0 "$MACHINES"/node-{4,5}/etc/apt/sources.list
     install_package_of "$(release_commit last)" node-4 node-5
-    as_user node-5 "$(follow node-4 README.md "On your servers" 1 's/$/ --hosts 1/' | jq -r 'select(.step == "invite").detail.command')" >&2
+    as_user node-5 "$(follow node-4 doc/install.md "The cluster" 1 's/$/ --hosts 1/' | jq -r 'select(.step == "invite").detail.command')" >&2
     for name in node-{4,5}; do follow "$name" doc/upgrading.md "By hand" 1 /restart/d >&2; done
 
     at=node-4 upgrade_until monitor_canary_24h --to "$NEW"

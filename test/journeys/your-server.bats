@@ -76,10 +76,7 @@ assert_no_notice() {
     assert_equal "$(jq -c 'select(.path == "/page").body.title | select(contains("this is a test") | not)' "$HOOKED/received")" ""
 }
 
-@test "your server: two commands make it recoverable, and its notes end" {
-    type_block node-1 "Start cx"
-    assert_equal "$(grep -c '^ok' <<<"$output") $(tail -n 1 <<<"$output")" "2   sudo caxton setup"
-    as_user node-1 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
+@test "your server: one command makes it recoverable, and its notes end" {
     on node-1 sh -c 'head -c 400M /dev/urandom >/srv/film'
 
     begin_block node-1 "Set it up"
@@ -88,7 +85,9 @@ assert_no_notice() {
     answer_storage
     answer_rest_and_kit
     end_block node-1
+    as_user node-1 'sudo caxton edit alerts --merge -' >&2 <<<'alerts: {disabled: [high_cpu_usage, filesystem_full_soon]}'
 
+    refute_output --partial cxj1
     assert_output --regexp 'go on if you close this terminal.*this server is recoverable.*backup safety --accept'
     grep -aE 'backing up [0-9]+% of [0-9.]+MB' "$screen"
     assert_only_loopback node-1
