@@ -317,11 +317,14 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
 }
 
 @test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release only if that reads its data" {
-    local queues=/var/lib/caxton/queues.db schema
+    local queues=/var/lib/caxton/queues.db schema ports
+    list_ports() { on node-6 ss -Hlntup | awk '/"cx-/ {print $5}' | sort -u; }
+    ports=$(list_ports)
     on node-6 install -D -m 644 /dev/stdin /run/systemd/system/cx-node.service.d/slow.conf <<<$'[Service]\nExecStartPre=sleep 35'
 
     follow node-6 doc/upgrading.md "Upgrade" 2 's/--package .*/--package both --canary-duration 1s --timeout 10m/' >&2
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
+    assert_equal "$(list_ports)" "$ports"
     on node-6 rm /run/systemd/system/cx-node.service.d/slow.conf
 
     schema=$(on node-6 runuser -u caxton -- sqlite3 "$queues" 'PRAGMA user_version')
