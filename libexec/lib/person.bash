@@ -48,7 +48,7 @@ give_certificate() {
         say "$own_folder had the certificate of another cluster: it is now $old; to use that cluster, set CX_CERT_DIR=$old"
     fi
     [[ $new_role != owner ]] || kept_on=(--kept-on "$(cx-config get node_id --raw)")
-    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" "${kept_on[@]}" --output "$scratch/person" --json >"$scratch/issued"
+    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" "${kept_on[@]}" --output "$scratch/person" --json --quiet >"$scratch/issued"
     own_role=$new_role
     place_certificate
     detail=$(jq -c --arg folder "$own_folder" '{changed: true, folder: $folder, uri, not_after}' "$scratch/issued")
