@@ -103,13 +103,13 @@ differs() { cmp -s "$1" kept || echo differs; }
     has_redis() { rm -rf settings && cx-config pull settings >/dev/null && exists settings/services/redis.yaml; }
     printf '#!/bin/sh\njq -n %s\n' "${report@Q}" | install /dev/stdin remote
     three_ways "CX_REMOTE=$PWD/remote caxton service discover --node node-2 --add YES" has_redis there \
-        'rm settings/services/redis.yaml && cx-config apply settings --force'
-    rm settings/services/redis.yaml && cx-config apply settings --force
+        'rm settings/services/redis.yaml && cx-config apply settings --force --allow-empty'
+    rm settings/services/redis.yaml && cx-config apply settings --force --allow-empty
 }
 
 @test "a runbook" {
-    printf '%s\n' '#!/usr/bin/env bash' 'set -euo pipefail' "source $CX_ROOT/libexec/lib/runbook.bash" \
-        "detect() { [[ -e $PWD/tidy ]] || is_wrong 'a mess'; }" "mitigate_tidy_up() { touch $PWD/tidy; }" 'run_runbook "$@"' |
+    printf '%s\n' '#!/usr/bin/env bash' '# runbook: tidies up.' 'set -euo pipefail' "source $CX_ROOT/libexec/lib/runbook.bash" \
+        "detect() { [[ -e $PWD/tidy ]] || is_wrong 'a mess'; }" "mitigate_tidy_up() { touch $PWD/tidy; }" run_runbook |
         install /dev/stdin runbook
     three_ways './runbook YES' 'exists tidy' there 'rm tidy'
 }
@@ -151,5 +151,7 @@ differs() { cmp -s "$1" kept || echo differs; }
 
 @test "reset" {
     export target=node-3
+    local-cluster stop node-2
+    local-cluster stop node-3
     three_ways 'caxton reset --config "$CX_CLUSTER_DIR/$target/etc/config.yaml" YES' 'exists "$CX_CLUSTER_DIR/$target/etc/config.yaml"' "" 'target=node-2'
 }
