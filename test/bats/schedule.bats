@@ -158,7 +158,7 @@ END
     chmod +x "$BATS_TEST_TMPDIR/bin/systemctl"
     # shellcheck disable=SC2016 # expanded there
     local there=(unshare --mount --propagation private bash -c 'mount -t tmpfs tmpfs /run && mkdir -p /run/systemd/system &&
-        mount --bind "$1" /etc/systemd/system && PATH=$2:$PATH exec schedule' bash "$units" "$BATS_TEST_TMPDIR/bin")
+        mount --bind "$1" /etc/systemd/system && PATH=$2:$PATH exec schedule --yes' bash "$units" "$BATS_TEST_TMPDIR/bin")
     run --separate-stderr "${there[@]}"
     assert_failure 137
     rm -f "$BATS_TEST_TMPDIR/asked"
