@@ -192,7 +192,7 @@ END
     inside new 'bash -euo pipefail -O inherit_errexit -O nullglob -c "source /recover" "$CX_ROOT/libexec/recover"'
 }
 
-@test "rest: people keep their numbers and ranges, and the image's accounts give way, but not the caller's or a busy one" {
+@test "rest: people keep their numbers and ranges, and the image's accounts give way, also the caller's, but not a daemon's" {
     need useradd chage
     printf '%s::/:/bin/sh\n' {shop:x:41001,ops:x:41002,bob:x:41003,eve:x:41004,both:x:41005}:41001 >>old/etc/passwd
     printf '%s\n' shop:x:41001: deploy:x:41005:ops >>old/etc/group
@@ -200,18 +200,22 @@ END
     echo ops:100000:65536 >old/etc/subuid
     install -D -o 50000 -g 50001 /dev/null old/home/gone/diary
     make_root new
-    printf '%s::/home/none:/bin/sh\n' image:x:41002:41001 {both:x:41001,ada:x:41003,busy:x:41004}:65534 >>new/etc/passwd
+    printf '%s::/home/none:/bin/sh\n' image:x:41002:41001 {both:x:41001,busy:x:41004}:65534 >>new/etc/passwd
+    echo ada:x:41003:41001::/home/ada:/bin/sh >>new/etc/passwd
+    install -d -o 41003 -g 41001 new/home/ada{,/.ssh}
     echo image:x:41001: >>new/etc/group
     echo image:100000:65536 >new/etc/subuid
     install -D -o 41002 -g 41001 /dev/null new/var/spool/cron/crontabs/image
     touch new/etc/{login.defs,shadow,subgid}
     start_daemon busy setpriv --reuid 41004 sleep 600
+    start_daemon login setpriv --reuid 41003 --groups 41001 sleep 600
 
     run -0 on_new_host <<<'warn_of_numbers; make_accounts'
-    assert_output --partial 'bob (41003), eve (41004) '
-    assert_line --regexp 'useradd .* --uid 50002 rescue$'
+    assert_output --regexp 'eve can.t get .* busy'
+    jq -e '.notes | any(test("ada .* log in again"))' new/etc/recovering
+    assert_equal "$(stat -c %u:%g new/home/ada{,/.ssh} | uniq)" 50004:50002
     assert_equal "$(grep -E ':x:[45]....:' new/etc/passwd | cut -d : -f 1,3 | sort | xargs)" \
-        "ada:41003 bob:50003 both:41005 busy:41004 eve:50004 image:50002 ops:41002 shop:41001"
+        "ada:50004 bob:41003 both:41005 busy:41004 eve:50003 image:50002 ops:41002 shop:41001"
     assert_equal "$(stat -c %u:%g new/var/spool/cron/crontabs/image) $(xargs <new/etc/subuid)" "50002:50002 ops:100000:65536 image:165536:65536"
     run -0 cat new/etc/{group,shadow}
     assert_line shop:x:41001:

@@ -115,7 +115,6 @@ hand_server_over() {
     recover_command="sudo caxton move --kit recovery-kit.age --passphrase-file passphrase"
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
-    follow_advice
     take_fresh_inventory
     as_admin "$recover_command --yes" >"$seen/preparation.jsonl" 2>"$seen/preparation.log" </dev/null || (($? == 1)) || fail "$(tail -n 5 "$seen/preparation.log")"
     note_tree

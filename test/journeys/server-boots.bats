@@ -47,7 +47,6 @@ in_qemu() { # USER COMMANDS
     take_new_host
     on node-2 env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 apt-get install -qqy --no-install-recommends linux-image-cloud-amd64 >&2
     give_machine node-2 /dev/vda 52:54:00:00:00:02
-    follow_advice
     recover 0 --yes
     power_off node-2
 

@@ -67,7 +67,6 @@ tempt_recovery() {
     observe_old_server
     lose_server 2>"$seen/backup.log"
     take_new_host
-    follow_advice
     take_fresh_inventory
 
     recover 1 --yes --no-new-address 2>"$seen/first.log"
@@ -107,12 +106,10 @@ try_seed() {
     else
         lose_server 2>"$seen/backup.log" || true # the recovery must also say what a failed backup lacks
         take_new_host
-        follow_advice
     fi
     recover_and_judge "$title"
     [[ $(<"$seen/status") == 0 ]] || return 0
-    line=$(jq -er '.notes[] | capture("remove the user rescue: (?<line>.*)").line' "$seen/result.json")
-    LOGIN="admin" as_admin "$line"' && cat passphrase && test "$(id -u)" != 1000 && sudo caxton config history' </dev/null
+    as_admin 'cat passphrase && test "$(id -u)" != 1000 && sudo caxton config history' </dev/null
 }
 
 # bats test_tags=long

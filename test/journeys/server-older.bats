@@ -26,7 +26,6 @@ assert_parts_are_back() {
 
 @test "server: the backups of the last release bring it back, with its name and its numbers" {
     take_new_host
-    follow_advice
     recover 0 --yes
     assert_equal "$(on node-2 id -u ops) $(on node-2 hostname)" "1000 node-1"
     assert_parts_are_back

@@ -206,16 +206,6 @@ as_admin() {
 
 recover_command="sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --node-id node-1"
 
-# follow_advice: admin has the number of ops, so a recovery prints the commands for another login. This types those of the
-# first login. The others become recover_command. Sets LOGIN.
-follow_advice() {
-    local lines
-    lines=$(as_admin "$recover_command --dry-run" 2>&1 >/dev/null </dev/null | sed -n 's/^    //p')
-    [[ $lines =~ (.*)'# Log out, and log in as '([a-z0-9]+)'. Then:'(.*) ]] || fail "no advice: $lines"
-    as_admin "set -e; ${BASH_REMATCH[1]}" </dev/null
-    LOGIN=${BASH_REMATCH[2]} recover_command=${BASH_REMATCH[3]}
-}
-
 # recover STATUS [OPTION…]: sets output to the result.
 recover() {
     local status=0 log=$BATS_FILE_TMPDIR/recovery
@@ -242,7 +232,7 @@ compare_trees() {
 # assert_owner_stays: whoever has recovered the server is still its owner.
 assert_owner_stays() {
     as_admin 'sudo true && caxton config history' >&2
-    assert_equal "$(on node-2 id -u admin) $(on node-2 cat /etc/hostname)" "1000 node-1"
+    assert_equal "$(on node-2 id -u ops) $(on node-2 cat /etc/hostname)" "1000 node-1"
     assert_regex "$(on node-2 id -nG ops)" ' caxton( |$)'
 }
 

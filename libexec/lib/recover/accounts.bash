@@ -131,11 +131,13 @@ join_groups() {
 
 # make_accounts_of NAME: of the backup that has the old /etc.
 make_accounts_of() {
+    local before
     if is_step_done accounts || ! choose_backup "$1"; then return 0; fi
     make_kept
     rm -rf "$kept/work/etc" # of an earlier backup
     fetch_files "$kept/work" '{below: ["/etc", "/var/lib/dpkg"]}' || fail_step "$(<"$scratch/reason")"
     remove_gone_accounts
+    before=$(only_people </etc/passwd)
     # Once files are back, a number no longer says whose they are.
     if puts_rest_back && ! is_step_done numbers && is_node_data_pending; then
         clear_numbers group
@@ -144,6 +146,7 @@ make_accounts_of() {
     fi
     make_groups
     make_users
+    release_logins <<<"$before"
     adapt_users
     set_passwords
     join_groups

@@ -249,5 +249,4 @@ note_old_files() {
         add_note "These did not fit this host's packages, and are in $kept/old, too (all: $kept/unfit): $(sort -u "$kept/unfit" | name_some)"
     fi
     note_numbers
-    note_rescue_user
 }

@@ -1,7 +1,7 @@
 # recover/numbers.bash: keeps the numbers of a lost host's people free for them; sourced by recover/host.bash.
 #
-# Images, volumes and the state of programs have numbers, not names. So an account of the new image gives way, unless it is in use.
-# DATABASE is passwd or group.
+# Images, volumes and the state of programs have numbers, not names. So an account of the new image gives way, also the caller's.
+# Its logins stay open with the old number, so that the caller sees the result. DATABASE is passwd or group.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq and awk have their own variables
 # shellcheck source=../recover/variables.bash
@@ -36,68 +36,57 @@ find_free_number() {
         awk -v number="$first" -v step="$step" '{taken[$1]} END {while (number in taken) number += step; print number}' - "$scratch/saved-numbers"
 }
 
-# is_in_use DATABASE NUMBER: an open login would lose its home and its sudo with its number.
+# list_holders DATABASE NUMBER: prints the directories in /proc of the processes that have it.
+list_holders() {
+    local fields=Uid
+    if [[ $1 == group ]]; then fields='Gid|Groups'; fi
+    { grep -lsE "^($fields):.*\b$2\b" /proc/[0-9]*/status || true; } | sed 's,/status$,,'
+}
+
+# is_in_use DATABASE NUMBER: a daemon has it, and would go on with the rights of whoever gets it. Logins and the caller don't count.
 is_in_use() {
-    local fields=Uid flag=-u
-    if [[ $1 == group ]]; then fields='Gid|Groups' flag=-G; fi
-    [[ " $(id "$flag" -- "$caller") " == *" $2 "* ]] || grep -qsE "^($fields):.*\b$2\b" /proc/[0-9]*/status
+    local flag=-u process uid
+    if [[ $1 == group ]]; then flag=-G; fi
+    [[ " $(id "$flag" -- "$caller") " != *" $2 "* ]] || return 1
+    for process in $(list_holders "$1" "$2"); do
+        uid=$(awk '$1 == "Uid:" {print $2}' "$process/status" 2>/dev/null) || continue
+        if [[ $uid != 0 && $(cat "$process/cgroup" 2>/dev/null) != @(|*/user-"$uid".slice/*) ]]; then return 0; fi
+    done
+    return 1
 }
 
 # ---- before the question
 
-# list_obstacles: prints "PERSON NUMBER ACCOUNT" for each person who can't get the old number, because that account here is in use.
-# It has either the name or the number of that person, but not both.
-list_obstacles() {
-    local name number account held
-    while read -r name number account held; do
-        if is_in_use passwd "$held"; then echo "$name $number $account"; fi
-    done < <(awk 'FILENAME == ARGV[1] {here[$1] = $2; next}
+# list_clashes: prints "PERSON NUMBER ACCOUNT HELD" for each account here that has either the name or the number of an old person,
+# but not both. HELD is its own number.
+list_clashes() {
+    awk 'FILENAME == ARGV[1] {here[$1] = $2; next}
         {for (account in here) if ((account == $1) != (here[account] == $2)) print $1, $2, account, here[account]}' \
-        <(only_people </etc/passwd) <(list_old_people))
+        <(only_people </etc/passwd) <(list_old_people)
 }
 
-# list_rescue_commands USER ACCOUNT…: prints how to run this recovery as a new USER, who logs in as the caller does.
-list_rescue_commands() {
-    local keys
-    keys=$(getent passwd -- "$caller" | cut -d : -f 6)/.ssh/authorized_keys
-    echo "sudo useradd --create-home --shell /bin/bash --uid $(find_free_number passwd) $1"
-    if [[ -s $keys ]]; then
-        printf 'sudo install -D -m 600 -o %s %q ~%s/.ssh/authorized_keys\n' "$1" "$keys" "$1"
-    else
-        echo "sudo passwd $1"
-    fi
-    echo "echo '$1 ALL=(ALL) NOPASSWD: ALL' | sudo install -m 440 /dev/stdin /etc/sudoers.d/$1"
-    echo "# Log out, and log in as $1. Then:"
-    printf 'sudo loginctl terminate-user %q 2>/dev/null\n' "${@:2}"
-    printf 'sudo env -C %q %s\n' "$PWD" "${recover_line#sudo }"
-}
-
-# warn_of_numbers: says who will not get the old number, and how to avoid that.
+# warn_of_numbers: says who will not get the old number, and whether the caller gets another one.
 warn_of_numbers() {
-    local obstacles accounts=() user=rescue count=1
-    obstacles=$(list_obstacles)
-    [[ -n $obstacles ]] || return 0
-    mapfile -t accounts < <(cut -d ' ' -f 3 <<<"$obstacles" | sort -u)
-    complain "$(awk '{print $1 " (" $2 ")"}' <<<"$obstacles" | uniq | name_some) can't get the old user number while this host's account ${accounts[*]} is in use." \
-        "Files follow the name, except where containers write: those would belong to ${accounts[0]}"
-    if ${option[rehearse]:-false}; then return 0; fi # the commands would change the spare host
-    complain "to keep the number, stop here and run:"
-    if [[ " ${accounts[*]} " == *" $caller "* ]]; then
-        while getent passwd "$user" >/dev/null || list_old_people | grep "^$user " >/dev/null; do user=rescue$((++count)); done
-        list_rescue_commands "$user" "${accounts[@]}"
-    else
-        printf 'sudo loginctl terminate-user %q # and stop its units\n' "${accounts[@]}"
-        echo "$recover_line"
-    fi | sed 's/^/    /' >&2
+    local name number account held moves_caller=false
+    while read -r name number account held; do
+        if is_in_use passwd "$held"; then
+            complain "$name can't get the old user number $number while a daemon runs as this host's account $account. Stop that first, or what containers write belongs to $account"
+        elif [[ $account == "$caller" ]]; then
+            moves_caller=true
+        fi
+    done < <(list_clashes)
+    $moves_caller && ! ${option[rehearse]:-false} || return 0
+    say "your account $caller gets another user number, so that the old accounts get theirs. When this command has ended, log in again"
 }
 
 # ---- the move
 
-# change_owners DATABASE OLD NEW: of this machine's own files. usermod does that only in the home directory. An attached disk has
+# change_owners DATABASE OLD NEW [SPARED]: of this machine's own files. usermod does that only in the home directory. An attached disk has
 # the lost host's numbers, and an image of a container its own.
 change_owners() {
     local test=-uid prefix="" path spared=(-path "${kept%/*}" -o -path /var/lib/docker -o -path '/var/lib/container[ds]')
     if [[ $1 == group ]]; then test=-gid prefix=:; fi
+    spared+=(${4:+-o -path "$4"})
     while IFS= read -r path; do
         if [[ $(state_of_disk "$path") == attached ]]; then spared+=(-o -path "$path"); fi
     done < <(list_disks)
@@ -105,14 +94,18 @@ change_owners() {
         true # files come and go
 }
 
-# renumber DATABASE NAME OLD NEW: the files go first, so that a kill leaves none to whoever gets the old number.
-renumber() {
-    local command=(usermod --uid)
+# renumber DATABASE NAME OLD NEW: the files go first, so that a kill leaves none to whoever gets the old number. The caller's home
+# directory goes together with the account, since sshd would otherwise refuse its keys. With a prefix, usermod accepts an open login.
+renumber() (
+    local command=(usermod --prefix /. --uid)
     if [[ $1 == group ]]; then command=(groupmod --gid); fi
     if is_in_use "$1" "$3"; then return 0; fi
-    change_owners "$1" "$3" "$4"
-    tool "${command[@]}" "$4" -- "$2" &>/dev/null || change_owners "$1" "$4" "$3" # it may have logged in meanwhile
-}
+    trap '' INT TERM HUP
+    change_owners "$1" "$3" "$4" "$(getent passwd -- "$caller" | cut -d : -f 6)"
+    tool "${command[@]}" "$4" -- "$2" &>/dev/null || true # the account says whether it has worked
+    if [[ $(getent "$1" -- "$2" | cut -d : -f 3) == "$4" ]]; then change_owners "$1" "$3" "$4"; else change_owners "$1" "$4" "$3"; fi
+    sync -f /etc
+)
 
 # clear_numbers DATABASE: first each account leaves a number that was another's. Then one that both hosts have takes its old one.
 clear_numbers() {
@@ -127,6 +120,31 @@ clear_numbers() {
         present=$(only_people <"/etc/$1" | awk -v name="$name" '$1 == name {print $2}')
         if [[ -n $present ]] && ! getent "$1" "$number" >/dev/null; then renumber "$1" "$name" "$present" "$number"; fi
     done <"$scratch/people"
+}
+
+# stop_manager NUMBER: it would keep the units of that number's next user from starting. The panes of tmux are among its units,
+# and this recovery may run in one, so they move to a login.
+stop_manager() {
+    local slice=/sys/fs/cgroup/user.slice/user-$1.slice pid logins
+    logins=("$slice"/session-*.scope)
+    for pid in $(find "$slice" -path '*/tmux-spawn-*' -name cgroup.procs -exec cat {} + 2>/dev/null); do
+        { echo "$pid" >"${logins[0]:-/sys/fs/cgroup/init.scope}/cgroup.procs"; } 2>/dev/null || true # it may have ended
+    done
+    systemctl stop "user@$1.service"
+}
+
+# release_logins: takes "NAME NUMBER" of the accounts from before on stdin, once the old ones are made. Until its restart, logind
+# takes a number for the account that has logged in with it, and would end the next user's units at the logout.
+release_logins() {
+    local name old new
+    while read -r name old; do
+        new=$(id -u -- "$name" 2>/dev/null) || continue
+        [[ $new != "$old" && -n $(list_holders passwd "$old") ]] || continue
+        add_note "The account $name has the user number $new now. Its earlier logins still have $old, and so lack its home directory and its sudo: log in again."
+        [[ -d /run/systemd/system ]] || continue
+        stop_manager "$old"
+        systemctl try-restart systemd-logind.service </dev/null || true # there may be none; logins go on
+    done
 }
 
 # merge_ranges subuid|subgid: the files of a user's containers have these numbers. A range of this host's own accounts moves above
@@ -164,14 +182,6 @@ list_places_of() {
     grep -rlsE "^(User|Group)=$2\$" /etc/systemd/system || true
     path=$(getent passwd -- "$1" | cut -d : -f 6)/.local/share/containers
     if [[ -d $path ]]; then echo "$path"; fi
-}
-
-# note_rescue_user: list_rescue_commands has made a way to root that nobody needs afterwards.
-note_rescue_user() {
-    local line="sudo rm /etc/sudoers.d/$caller && sudo userdel --force --remove $caller 2>/dev/null"
-    [[ $caller == rescue*([0-9]) && -e /etc/sudoers.d/$caller && ! -e $kept/work/etc/sudoers.d/$caller ]] || return 0
-    if is_step_done owner; then line="sudo tar -cC ~$caller .config/caxton | tar -xC ~ && $line"; fi
-    add_note "When all is back, log in as the user whom you keep, and remove the user $caller: $line"
 }
 
 # note_numbers: names what a changed number affects. The comparison names the numbers themselves.
