@@ -132,7 +132,7 @@ fetch_and_load() {
     local is_failed=false
     fetch_files_of "$1"
     is_part_back "$1" files && grep -qFx -- "$1" <(list_database_servers) && ! has_live_database "$1" || return 0
-    [[ -z $(list_own_firewalls) ]] || return 0 # the database would listen before them
+    [[ -z $(list_own_firewalls) ]] && is_step_done "shut ports" || return 0 # the database would listen before them
     [[ $(old_value '[.dumped[] | select(.service == $name)] | length > 0 and all(.keeps_files | not)' --arg name "$1") == true ]] || return 0
     CX_CONFIG=$scratch/planned/config.yaml restore_part "$1" streams
 }

@@ -36,7 +36,7 @@
   def when:
     if IN(.name; $in.managers[]) then "first"
     elif .name | test($in.patterns.machine) then
-        select(.name | test("^(caxton|cx-)") and (test("^cx-(hand-over|way-back)[.]") | not)) | if .name | endswith(".timer") then "cx timers" else "cx" end
+        select(.name | test("^(caxton|cx-)") and (test("^cx-(hand-over|way-back|shut-ports)[.]") | not)) | if .name | endswith(".timer") then "cx timers" else "cx" end
     elif .name | test($in.patterns.lasting) then empty
     elif .type == "oneshot" and .runs_podman and .is_enabled then "engines" # it would start containers at the next boot
     elif may_write | not then empty

@@ -85,11 +85,12 @@ make_result() {
     ! wants_owner || ! $is_new || find_person
     jq -c --slurpfile restored "$scratch/restored" --slurpfile missing "$scratch/missing" --slurpfile backups "$scratch/backups.json" \
         --argjson is_new "$is_new" --argjson dry "${option[dry_run]}" --arg line "$(next_line)" --arg folder "$own_folder" \
+        --arg shut "$(describe_shut_ports)" \
         --argjson sizes "$sizes" --argjson lacks "$(list_lacks)" --slurpfile state "${recovering:-$CX_CONFIG.recovered}" '
         {lost, node_id, changed: (($dry | not) and ($is_new or $restored != [])), missing: $missing,
          restored: [$restored[] | .id as $id | .created_at = ([$backups[0][] | select(.id == $id).created_at] | first) | . + $sizes[$id // ""]],
          $lacks, held: (($dry | not) and $state[0].held_since != null), given_up: ($state[0].given_up // []),
-         previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes // []),
+         previous: ($state[0].previous // []), notes: ($state[0] | .notes + .address_notes + $shut / "\n"),
          owner_certificate: (if $folder == "" then null else $folder end),
          next: [.others[] | "\($line) --node-id \(.)"]}' "$scratch/recovery.json" |
         add_differences "$directory" | add_repairs "$directory" | add_verdicts | add_systems

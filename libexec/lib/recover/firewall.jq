@@ -1,4 +1,4 @@
-# What the firewalls of two hosts let strangers reach, for compare.jq and firewall.bash. Pure.
+# What the firewalls of two hosts let strangers reach, for compare.jq, firewall.bash and shut-ports.bash. Pure.
 #
 # A host is its host.json. The kind `reach` of its inventory has {"PORT/PROTOCOL FAMILY": open, shut or unknown}, as firewall/reach
 # has found it. The port `other` is one that nobody uses.
@@ -63,11 +63,29 @@ def plan_ufw($machine_units; $has_nftables):
        restricted: ($all | map(select((.is_open or (.owner | is_docker or . == "ssh.service")) | not).port)),
        links: ([.addresses[] | select(.is_own | not).interface | sub("^br-[0-9a-f]{12}$"; "br-+")] | unique)};
 
-# ---- the comparison
+# ---- ports that cx shuts
 
 # A family that only the new host has is a new way to a port that was shut.
 def earlier_state($reach):
     port_of as $port | $reach[.] // ([$reach["\($port) IPv4", "\($port) IPv6"] | values] | if . == ["shut"] then "shut" else null end);
+
+# Lists the listening ports that the old host kept from strangers, except those of sshd on either host, and those of the machine.
+def shut_ports($machine_units; $sshd_ports):
+    . as $old
+    | [reach | to_entries[] | select(.value == "shut").key | port_of | select(test("\\A[1-9][0-9]{0,4}/(tcp|udp)\\z"))
+       | select(. as $port | $old | .inventory.port[$port] and (owner_of($port) == "login" or is_served($port; $machine_units)))]
+    - [$sshd_ports[], (.inventory.sshd.port | strings | scan("[0-9]+")) | "\(.)/tcp"] | by_number;
+
+# Lists "PORT/PROTOCOL FAMILY" for those of them that the lines of firewall/reach do not show shut on the new host. A container's port
+# can't be judged before it listens, since its rules come with the container.
+def exposed_ports($lines; $listening):
+    . as $old | reach as $was
+    | [$lines[] | select(. != "") | split(" ") as [$port, $family, $state]
+       | select("\($port) \($family)" | earlier_state($was) == "shut")
+       | select($state != "shut" or (($old | owner_of($port) | is_docker or . == "container") and ($port | IN($listening[]) | not))) | $port]
+    | [by_number[] | "\(.) " + ("IPv4", "IPv6") | select(earlier_state($was) == "shut")];
+
+# ---- the comparison
 
 # Gives opened, closed, doubt, or detail. $facts: is_guess, is_ufw_added, is_database, and whether the new host drops by default.
 def verdict($facts):

@@ -18,8 +18,8 @@ caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
 # After `su -`, only the session knows who has logged in.
 if [[ $caller == root ]]; then caller=$(logname 2>/dev/null || echo root); fi
 
-for file in machine places repairs keys address name numbers accounts packages snaps system release choices logs flags mounts login firewall \
-    units gate drain containers compare; do
+for file in alive machine places repairs keys address name numbers accounts packages snaps system release choices logs flags mounts login firewall \
+    shut-ports units gate drain containers compare; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done

@@ -2,8 +2,6 @@
 # shellcheck shell=bash
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
-# shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/alive.bash"
 
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"

@@ -131,10 +131,15 @@ restore_login            host     own     -        -               try and resto
 set_up_firewall          host     own     -        -               set up the firewall
     notes firewall
 start_own_firewalls      host     folded  -        -               start your own firewall
+shut_ports               host     folded  -        -               shut the ports that the lost host had shut
+    moving shut the ports that the old host has shut
+    keeps shut ports until .inventory.reach
 fetch_images             host     own     -        -               fetch the images of the containers
     keeps images until .images
 
 [aside]  # with --data-only, instead of [packages] and [files]
+shut_ports_of_data       host     folded  -        -               shut the ports that the lost host had shut
+    calls shut_ports
 install_needed_packages  host     own     -        -               install the packages of the services
 put_rest_aside           host     own     -        -               put the rest of the host aside
 
@@ -145,6 +150,7 @@ restore_all_services     finish   own     -        -               restore and s
 [units]
 restart_with_new_address host     own     -        needs_restart   restart what has read the old address
 start_host_units         host     own     -        puts_rest_back  start the units and cron
+review_shut_ports        host     folded  -        has_shut_ports  leave ports to your own firewall
 
 [comparison]
 compare_with_lost_host   host     own     -        puts_rest_back  compare this host with the lost one

@@ -27,7 +27,7 @@ from draw import SEEDS_IN_ROUND, read_header
 # The parts that may end a recovery with 1, each with its reason. What they lose must be named as missing, and not only in a note.
 MAY_BE_MISSING = {
     "broken-site": "its application needs a file in /var/cache, which no backup has",
-    "last-drop": "a hook of ifupdown loads its firewall, and belongs to the machine. Only an image's ufw keeps its port shut",
+    "last-drop": "a hook of ifupdown loads its firewall, and belongs to the machine. cx shuts its port, but no other traffic",
 }
 # An image's ufw keeps these shut, and a note is enough for that.
 DATABASE_PORTS = ("2379/tcp", "2380/tcp", "3306/tcp", "5432/tcp", "5433/tcp", "6379/tcp", "8086/tcp", "11211/tcp")

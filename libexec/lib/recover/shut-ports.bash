@@ -1,0 +1,111 @@
+# recover/shut-ports.bash: shuts the ports that the lost host kept from strangers by rules that have not come back, such as those of
+# a hook of the network, or typed ones; sourced by recover/host.bash. It uses a table of nftables of its own, which a unit loads at boot.
+# shellcheck shell=bash
+# shellcheck disable=SC2016 # jq has its own variables
+# shellcheck source=../recover/variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+shut_table=cx_shut_ports
+shut_rules=/etc/cx-shut-ports.nft
+shut_unit=/etc/systemd/system/cx-shut-ports.service
+
+# list_exposed_ports: prints "PORT/PROTOCOL FAMILY" for each that only cx's table would keep from strangers.
+list_exposed_ports() {
+    local ports=() reach
+    mapfile -t ports < <(old_value 'include "firewall"; shut_ports($units; $sshd / "\n")[]' -L "$lib/recover" \
+        --arg units "$machine_units" --arg sshd "$(list_ssh_ports)")
+    ((${#ports[@]})) || return 0
+    reach=$("$lib/firewall/reach" --without "$shut_table" ${CX_REHEARSAL_NETWORK:+--cards-of "$CX_REHEARSAL_NETWORK"} "${ports[@]}")
+    old_value 'include "firewall"; exposed_ports($reach / "\n"; $listening / "\n")[]' -L "$lib/recover" --arg reach "$reach" \
+        --arg listening "$(ss --no-header --listening --tcp --udp --numeric | awk '{sub(/.*:/, "", $5); print $5 "/" $1}')"
+}
+
+# list_front_cards: prints those by which strangers come, as firewall/reach takes them.
+list_front_cards() {
+    { on_network ip -4 -j route show default && on_network ip -6 -j route show default; } |
+        jq -rs --argjson links "$(on_network ip -j address show scope global)" '[add[] | .dev, .nexthops[]?.dev | strings]
+            | if . == [] then [first($links[] | select(any(.addr_info[]?; .local)).ifname)] else unique end | .[]'
+}
+
+list_member_addresses() {
+    local address
+    for address in $(plan_value '.living[].addr | strings'); do host_of_address "$address"; done | grep -Ex '[0-9.]+|[0-9a-f]*:[0-9a-f:]+' || true
+}
+
+# describe_shut_rules PORTS: the chain comes before the address translation, by which Docker passes other rules by.
+describe_shut_rules() {
+    echo "# Of caxton recover or move. To let a host in, add a line such as \`ip saddr 192.0.2.7 accept\`, and restart ${shut_unit##*/}."
+    printf '%s\n' "table inet $shut_table" "delete table inet $shut_table" "table inet $shut_table {" '    chain strangers {' \
+        '        type filter hook prerouting priority mangle;'
+    {
+        echo "iifname != { $(list_front_cards | sed 's/.*/"&"/' | paste -sd ,) } accept"
+        printf '%s\n' 'ct state established,related accept' 'fib daddr type != local accept'
+        list_member_addresses | awk '{print (/:/ ? "ip6" : "ip"), "saddr", $0, "accept"}'
+        awk -F '[/ ]' '{print "meta nfproto", tolower($3), $2, "dport", $1, "drop"}' <<<"$1"
+    } | sed 's/^/        /'
+    printf '%s\n' '    }' '}'
+}
+
+# describe_shut_unit: nftables.service flushes all tables, so this unit follows each start and reload of it. A shutdown leaves the table.
+describe_shut_unit() {
+    printf '%s\n' '[Unit]' 'Description=Caxton: shut the ports that the lost host kept from strangers' DefaultDependencies=no \
+        'After=nftables.service' Wants=network-pre.target 'Before=network-pre.target sysinit.target' {PartOf,ReloadPropagatedFrom}=nftables.service \
+        '[Service]' Type=oneshot RemainAfterExit=yes Exec{Start,Reload}"=/usr/sbin/nft --file $shut_rules" \
+        "ExecStop=-/usr/sbin/nft delete table inet $shut_table" '[Install]' 'WantedBy=sysinit.target nftables.service'
+}
+
+install_nftables() {
+    ! type -P nft >/dev/null || return 0
+    update_lists
+    try_install nftables || true
+    allow_starts
+    type -P nft >/dev/null || { echo "nftables can't be installed (see $kept/packages.log)" >"$scratch/reason" && return 1; }
+}
+
+# load_shut_rules PORTS: false, with $scratch/reason, if they are not in force. A file that has these ports stays, with the owner's lines.
+load_shut_rules() {
+    local rules
+    install_nftables || return
+    rules=$(describe_shut_rules "$1")
+    [[ $(grep -s ' drop$' "$shut_rules") == "$(grep ' drop$' <<<"$rules")" ]] || write_public "$shut_rules" <<<"$rules"
+    tool nft --file "$shut_rules" || return
+    describe_shut_unit | write_public "$shut_unit" && tool systemctl enable --quiet --now "${shut_unit##*/}"
+}
+
+remove_shut_rules() {
+    [[ -e $shut_unit ]] || return 0
+    systemctl disable --quiet --now "${shut_unit##*/}"
+    rm -f "$shut_unit" "$shut_rules"
+}
+
+# shut_exposed_ports: makes the table fit what the team's firewall leaves open now.
+shut_exposed_ports() {
+    local ports
+    ports=$(list_exposed_ports)
+    if [[ -z $ports ]]; then
+        remove_shut_rules
+    elif ! load_shut_rules "$ports"; then
+        ${option[force]} || fail_step "strangers would reach $(cut -d ' ' -f 1 <<<"$ports" | uniq | name_some), and --force accepts that: $(<"$scratch/reason")"
+    fi
+}
+
+# shut_ports: a step, after the team's firewalls and before any service. It is done once, since the owner may end the rule.
+shut_ports() {
+    step_has_work "shut ports" || return 0
+    [[ ! -d /run/systemd/system ]] || shut_exposed_ports
+    note_step_done "shut ports"
+}
+
+has_shut_ports() { has_rest_backup && [[ -e $shut_unit ]] && systemctl is-enabled --quiet "${shut_unit##*/}" 2>/dev/null; }
+
+# review_shut_ports: a step. A unit that has started since may have loaded the team's rules, which know whom to let in.
+review_shut_ports() {
+    is_planned || is_rest_pending || shut_exposed_ports
+}
+
+# describe_shut_ports: prints a note for the result.
+describe_shut_ports() {
+    has_shut_ports || return 0
+    echo "The lost host kept $(awk '$NF == "drop" {print $(NF - 1) "/" $(NF - 3)}' "$shut_rules" | uniq | name_some) from strangers by rules that are not in force here." \
+        "So $shut_rules shuts that to all but the cluster's hosts. When your own firewall does it, run: sudo systemctl disable --now ${shut_unit##*/}"
+}
