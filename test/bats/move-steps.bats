@@ -90,6 +90,9 @@ assert_old_host_is_stopped() {
     assert_equal "$(<srv/shop-1/rows)" "the last rows"
     assert_equal "$(on new/node-1 cx-queue messages list --agent counter | jq .count)" 1
     wait_until 20 on new/node-1 cx-backup create --quiet
+    cat old/node-1/etc/backup/identity.txt "$(on old/node-1 cx-config get ca_dir --raw)/ca.key" | grep -E '^(AGE-|M)' >secrets
+    move old/node-1 --watch
+    run -1 grep -rlFf secrets old/node-1
     run -73 move old/node-1 --undo
     assert_old_host_is_stopped
 
@@ -98,6 +101,7 @@ assert_old_host_is_stopped() {
     run -0 --separate-stderr take_back
     assert_result '[.stage, .missing]' '["taken_back",[]]'
     assert_old_host_serves
+    grep -qFf secrets old/node-1/etc/backup/identity.txt
     on old/node-1 cx-config start-epoch # it takes an owner
     run -0 --separate-stderr on old/node-1 cx-backup prune --all-names --dry-run --keep-last 1
     assert_json 'any(.kept[]; .reason == "taken_back")' true

@@ -224,6 +224,7 @@ has_banned() { # ADDRESSES
     run -73 as_ops 'sudo caxton move --undo --yes' </dev/null
     assert_stopped node-1
     wait_until 90 on node-1 test ! -e /etc/systemd/system/cx-hand-over.timer
+    on node-1 test ! -e /etc/caxton/ca/ca.key -a ! -e /etc/caxton/backup/identity.txt
     as_admin 'sudo caxton backup now && sudo caxton backup drill' </dev/null >&2
     wait_until 120 is_healthy
     assert_quiet_move

@@ -10,6 +10,7 @@
 #   page_at, is_paged   in seconds: when undo.bash pages unless there is a successor; and whether it has
 #   code, backups       the last backups. In CONFIG.handing-over, an --undo has yet to make this code void
 #   has_successor       the storage has shown it
+#   identities          see old-keys.bash
 #   forward             see forward.bash
 #
 # CONFIG.handing-over.facts is the host.json of the last backups, from before anything was drained or stopped.

@@ -56,6 +56,7 @@ start_again          undo       own     -     -        start everything again
 
 [take_back]
 note_way_back        take-back  folded  -     -        note the way back
+restore_identity     take-back  folded  -     -        take the key of the backups from the kit
 take_in_revocations  take-back  folded  -     -        take in the new server's revocations
     notes revocations of the new server
 revoke_new_node      take-back  own     -     -        revoke the new server's certificates

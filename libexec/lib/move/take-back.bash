@@ -1,6 +1,6 @@
 # move/take-back.bash: the way back after a finished move, on the old host; sourced by move. taken-back.bash has the new host's part.
 #
-# This host succeeds the new one as a recovered host would, but restores nothing, and keeps its keys. Its progress is
+# This host succeeds the new one as a recovered host would, but restores only the keys that old-keys.bash has deleted. Its progress is
 # CONFIG.taking-back: {format: 1, code, addresses, pending, done}, with the hand-over's code, this host's addresses, and the entries of the steps.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
@@ -97,12 +97,12 @@ note_way_back() {
     is_taking_back || draft_way_back | write_public "$recovering"
 }
 
-# take_in_revocations: what was revoked on the new server stays so.
+# take_in_revocations: what was revoked on the new server stays so. The CA gets its key from the kit, and goes on with its own records.
 take_in_revocations() {
     local lists
     step_has_work "revocations of the new server" || return 0
     mapfile -t lists < <(jq -r '.crls[]' "$scratch/survey.json")
-    install_ca "$kit_dir" "" "${lists[@]}"
+    install_ca "$kit_dir" "$(new_ca_directory)" "${lists[@]}"
     note_step_done "revocations of the new server"
 }
 

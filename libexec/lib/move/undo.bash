@@ -72,6 +72,7 @@ watch_for_successor() {
     if has_code; then look_for_successor; fi
     begin_forwarding "$successor"
     if [[ $successor == yes ]]; then
+        delete_old_keys
         send_all_clear "${option[node_id]} has moved to its new server"
         change_note 'del(.is_paged)'
         awaits_forwarding || end_watch
@@ -139,7 +140,10 @@ undo_hand_over() {
     if [[ -n $note ]] && is_taking_back; then give_up exists "a --take-back was interrupted" "finish it: sudo caxton move --take-back --kit FILE"; fi
     if has_code; then
         look_for_successor
-        [[ $successor != yes ]] || give_up exists "the new server has taken over, and may have data that this one lacks" "$claimed_hint"
+        if [[ $successor == yes ]]; then
+            delete_old_keys
+            give_up exists "the new server has taken over, and may have data that this one lacks" "$claimed_hint"
+        fi
         [[ $successor == no ]] || ${option[force]} || give_up unavailable "the storage can't tell whether the new server has taken over: $successor" "$storage_hint"
         confirm "Is the move unfinished on the new server, or is that server off?"
         notes=("The code is void. If --finish has begun on the new server, switch that server off, or run sudo caxton move --kit FILE there.")
