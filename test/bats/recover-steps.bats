@@ -172,6 +172,23 @@ END
     assert_output $'Is shop really lost?\nAre all hosts of the cluster really lost?'
 }
 
+@test "question: a terminal shows the wait for a slow storage, and the backups are measured side by side" {
+    need script
+    inside recover <<'END'
+        [[ -t 1 ]] || exit 0 # this call only writes the script
+        parse_options
+        recovering=recovering
+        echo '{"backups": [{}, {"name": "shop"}]}' >recovering
+        write_plan() { :; }
+        measure_files() { echo 1; }
+        measure_dumps() { touch "begun-$1" && poll 30 test -e begun- -a -e begun-shop && poll 30 grep -q "measure what" screen && echo 10; }
+        check_room
+        echo "needs $needed_bytes"
+END
+    lib=$PWD/libexec/lib script -qec "bash libexec/inside" /dev/null </dev/null >screen
+    grep "needs 21" screen
+}
+
 @test "end: the silence of a recovery or a move lasts until the watcher has seen the node again" {
     local run stand_ins
     stand_ins=$(

@@ -17,6 +17,7 @@ keep_scratch_in_memory() {
     [[ -n $directory ]] || give_up unavailable "there is no tmpfs, and the kit's keys must not reach a disk" "mount -t tmpfs tmpfs /dev/shm"
     pause_ticker
     rm -rf "$scratch"
+    # shellcheck disable=SC2034 # ticker.bash starts anew
     ticker="" scratch=$(mktemp -d "$directory/cx-procedure-XXXXXX")
     write_pid "$scratch/pid.new"
     exec {lock}<"$scratch/pid.new"

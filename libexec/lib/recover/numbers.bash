@@ -127,9 +127,9 @@ clear_numbers() {
 stop_manager() {
     local slice=/sys/fs/cgroup/user.slice/user-$1.slice pid logins
     logins=("$slice"/session-*.scope)
-    for pid in $(find "$slice" -path '*/tmux-spawn-*' -name cgroup.procs -exec cat {} + 2>/dev/null); do
+    while read -r pid; do
         { echo "$pid" >"${logins[0]:-/sys/fs/cgroup/init.scope}/cgroup.procs"; } 2>/dev/null || true # it may have ended
-    done
+    done < <(find "$slice" -path '*/tmux-spawn-*' -name cgroup.procs -exec cat {} + 2>/dev/null)
     systemctl stop "user@$1.service"
 }
 
