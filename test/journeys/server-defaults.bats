@@ -17,11 +17,13 @@ setup_file() {
         iptables -A INPUT ! -i lo -p tcp --dport 9200 -j DROP' >&2
     as_user node-1 'mkdir -p ~/.config/systemd/user/default.target.wants; cd ~/.config/systemd/user
         printf "%s\n" [Service] "ExecStart=/usr/bin/socat TCP-LISTEN:8000,bind=10.0.0.1,fork,reuseaddr EXEC:id" [Install] WantedBy=default.target >shop.service
-        ln -s ../shop.service default.target.wants; sudo loginctl enable-linger ops'
+        ln -s ../shop.service default.target.wants
+        sudo install -D /dev/null /var/lib/systemd/linger/ops; sudo systemctl start user@1000'
     wait_until 60 ask_port 10.0.0.1 8000
     set_up_unasked
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
+    on node-2 apt-get install -qqy --no-install-recommends libpam-systemd >&2
 }
 
 ask_port() { # ADDRESS PORT
