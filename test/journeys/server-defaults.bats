@@ -10,7 +10,7 @@ setup_file() {
     begin_servers
     seen=$BATS_FILE_TMPDIR
     new_bare_machine node-1 ops
-    on node-1 bash -ec 'apt-get install -qqy --no-install-recommends iptables socat libpam-systemd dbus-user-session
+    on node-1 bash -ec 'apt-get install -qqy --no-install-recommends iptables socat
         printf "%s\n" [Service] "ExecStart=/usr/bin/socat TCP-LISTEN:9200,fork,reuseaddr EXEC:hostname" [Install] WantedBy=multi-user.target \
             >/etc/systemd/system/search.service
         systemctl enable --quiet --now search
@@ -20,10 +20,9 @@ setup_file() {
         ln -s ../shop.service default.target.wants
         sudo install -D /dev/null /var/lib/systemd/linger/ops; sudo systemctl start user@1000'
     wait_until 60 ask_port 10.0.0.1 8000
-    set_up_unasked
+    set_up_unasked --close-ports
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
-    on node-2 apt-get install -qqy --no-install-recommends libpam-systemd >&2
 }
 
 ask_port() { # ADDRESS PORT
