@@ -285,6 +285,24 @@ start_anew() {
     caxton edit alerts --remove
 }
 
+@test "caxton edit --merge drops no storage and no exclusion, unless it is forced" {
+    start_anew
+    storage() { caxton edit backup --dry-run --merge - "${@:2}" <<<"backup: {destinations: [$1]}"; }
+    caxton edit backup --from - <<<"backup: {destinations: [{type: local, path: $PWD/first}]}"
+    run --separate-stderr storage "{type: local, path: $PWD/second}"
+    assert_error exists
+    [[ $stderr == *"$PWD/first"* ]]
+    storage "{type: local, path: $PWD/second}, {type: local, path: $PWD/first/, off_host: true}"
+    storage "{type: local, path: $PWD/second}" --force
+    caxton edit backup --remove
+
+    caxton edit services/lean --merge - <<<"{hosts: [], backup: {paths: [/srv], exclude: '*.key'}}"
+    run -73 caxton edit services/lean --merge - <<<'backup: {exclude: [cache]}'
+    run -73 caxton edit services/lean --merge - <<<'backup: null'
+    caxton edit services/lean --merge - <<<"backup: {exclude: [cache, '*.key']}"
+    caxton edit services/lean --remove
+}
+
 @test "caxton edit --merge keeps the rest of a file, makes a missing one, and applies no mistake" {
     start_anew
     caxton edit alerts --merge - <<<'alerts: {actions: {more: {type: ntfy, url: "http://127.0.0.1:1/"}}}'

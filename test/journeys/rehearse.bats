@@ -200,7 +200,7 @@ add_second_host() {
     S3_ADDRESS=10.0.0.254 outside "$CX_ROOT/test/s3-rgw.sh" start "$BATS_FILE_TMPDIR/s3" 9000 3>&- 4>&-
     as_user node-1 'sudo caxton edit services/shop --from -' <<<'{hosts: [node-1], unit: shop.service}'
     follow node-1 doc/backup-storage.md "An S3 bucket" 1 \
-        's/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/; s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|'
+        's/--merge/--force &/; s/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/; s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|'
     as_user node-1 'sudo cx-backup kit --output recovery-kit.age --from recovery-kit.age --passphrase-file passphrase'
     new_machines node-2
     as_user node-1 'sudo cx-ca token create --node-id node-2' | jq -r .token | as_user node-2 'sudo caxton bootstrap --token-file -'
