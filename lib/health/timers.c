@@ -125,7 +125,7 @@ int64_t cx_backup_period_seconds(const json_t *policy)
                       : cx_json_has_text(entry, "frequency", "weekly") ? 7
                                                                        : 1;
 
-        if (!cx_json_has_text(entry, "frequency", "") && (days == 0 || own < days))
+        if (!cx_json_has_text(entry, "frequency", "never") && (days == 0 || own < days))
             days = own;
     }
     return (days > 0 ? days : 1) * DAY_SECONDS;

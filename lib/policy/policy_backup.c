@@ -35,16 +35,16 @@ static void read_day(cx_field *day)
         cx_field_read_key(day->parent, &of_week);
     else if (strcmp(frequency, "monthly") == 0)
         cx_field_read_key(day->parent, &of_month);
-    else if (day->node != NULL && frequency[0] != '\0')
+    else if (day->node != NULL && frequency[0] != '\0' && strcmp(frequency, "never") != 0)
         cx_field_blame(day, NULL, "a backup that is %s can't have a day", frequency);
 }
 
 static const cx_rule kind_keys[] = {
     {"frequency", CX_TYPE_WORD, "daily", .only = CX_WORDS("full_backup"),
-     .words = CX_WORDS("hourly", "daily", "weekly", "monthly"),
+     .words = CX_WORDS("hourly", "daily", "weekly", "monthly", "never"),
      .doc = "How often full backups are made."},
     {"frequency", CX_TYPE_WORD, "hourly", .only = CX_WORDS("incremental_backup"),
-     .words = CX_WORDS("5m", "10m", "15m", "30m", "hourly", "daily", "weekly", "monthly"),
+     .words = CX_WORDS("5m", "10m", "15m", "30m", "hourly", "daily", "weekly", "monthly", "never"),
      .doc = "How often incremental backups are made. Those between the full hours are kept for a "
             "day."},
     {"time", CX_TYPE_TIME, "02:00", .read = read_time,
@@ -56,16 +56,9 @@ static const cx_rule kind_keys[] = {
     {0},
 };
 
-static void read_kind(cx_field *kind)
-{
-    if (kind->parent->node == NULL || cx_conf_at(kind->parent->node, kind->key.name) != NULL)
-        cx_field_read(kind);
-}
-
 static const cx_rule schedule_keys[] = {
-    {"full_backup", CX_TYPE_GROUP, .keys = kind_keys, .read = read_kind,
-     .doc = "The schedule of full backups."},
-    {"incremental_backup", CX_TYPE_GROUP, .keys = kind_keys, .read = read_kind, .label = "KIND",
+    {"full_backup", CX_TYPE_GROUP, .keys = kind_keys, .doc = "The schedule of full backups."},
+    {"incremental_backup", CX_TYPE_GROUP, .keys = kind_keys, .label = "KIND",
      .doc = "The schedule of incremental backups."},
     {0},
 };
@@ -73,8 +66,10 @@ static const cx_rule schedule_keys[] = {
 static void read_schedule(cx_field *schedule)
 {
     cx_field_read(schedule);
-    if (json_object_size(schedule->value) == 0 && schedule->node->kind == CX_CONF_MAP)
-        cx_field_blame(schedule, NULL, "full_backup or incremental_backup is needed");
+    if (cx_json_has_text(json_object_get(schedule->value, "full_backup"), "frequency", "never") &&
+        cx_json_has_text(json_object_get(schedule->value, "incremental_backup"), "frequency",
+                         "never"))
+        cx_field_blame(schedule, NULL, "only one kind of backup can have the frequency never");
 }
 
 static const cx_rule keep_keys[] = {
@@ -298,8 +293,7 @@ static void read_components(cx_field *list)
 
 static const cx_rule backup_keys[] = {
     {"schedule", CX_TYPE_GROUP, .keys = schedule_keys, .read = read_schedule,
-     .doc = "When backups are made. Without it both kinds are made; with it, only the kinds that "
-            "it names."},
+     .doc = "When backups are made. Both kinds are made, unless one has `frequency: never`."},
     {"keep", CX_TYPE_GROUP, .keys = keep_keys,
      .doc = "Backups that are kept however old they are."},
     {"destinations", CX_TYPE_LIST, CX_REQUIRED, 1, DESTINATIONS_MAX, .keys = destination_keys,

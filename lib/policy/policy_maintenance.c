@@ -125,24 +125,19 @@ static const cx_rule maintenance_keys[] = {
     {0},
 };
 
-/* A file that only changes a setting keeps the installed tasks. One that lists tasks lists all of them. */
+/* Gives each list that the file leaves out its installed tasks. */
 static void read_maintenance(cx_field *policy)
 {
     CX_AUTO(cx_json_free) json_t *installed = NULL;
-    bool has_list = false;
 
     cx_field_read(policy);
-    for (size_t i = 0; periods[i] != NULL; i++)
-        has_list |= cx_conf_at(policy->node, periods[i]) != NULL;
-    if (!has_list)
-        installed = cx_rule_read_installed(policy->rules, "maintenance", &policy->key, NULL);
-    for (size_t i = 0; periods[i] != NULL; i++)
-        if (!has_list)
-            json_object_set(policy->value, periods[i], json_object_get(installed, periods[i]));
-        else if (cx_conf_at(policy->node, periods[i]) == NULL)
-            cx_conf_blame(policy->rules->conf, policy->node, periods[i], policy->where,
-                          "list its tasks, or write [] for none", policy->rules->warnings,
-                          "is left out, so the installed %s tasks don't run", periods[i]);
+    for (size_t i = 0; periods[i] != NULL; i++) {
+        if (cx_conf_at(policy->node, periods[i]) != NULL)
+            continue;
+        if (installed == NULL)
+            installed = cx_rule_read_installed(policy->rules, "maintenance", &policy->key, NULL);
+        json_object_set(policy->value, periods[i], json_object_get(installed, periods[i]));
+    }
 }
 
 const cx_rule cx_policy_maintenance = {"maintenance", CX_TYPE_GROUP, .keys = maintenance_keys,

@@ -18,6 +18,11 @@ static json_t *make_entry(const char *frequency, const json_t *full)
     return json_pack("{s:s, s:s, s:s}", "frequency", frequency, "time", time, "day", "sunday");
 }
 
+bool cx_backup_is_scheduled(const json_t *entry)
+{
+    return json_is_object(entry) && !cx_json_has_text(entry, "frequency", "never");
+}
+
 int cx_backup_interval_minutes(const json_t *schedule)
 {
     return cx_calendar_minutes(

@@ -28,7 +28,7 @@ static json_t *describe_timer(const struct timer *timer, int delay_minutes)
     json_object_foreach (timer->keys, kind, entry) {
         const char *frequency = cx_json_text_or_empty(entry, "frequency");
 
-        if (json_is_object(entry))
+        if (cx_backup_is_scheduled(entry))
             json_array_append_new(when, cx_calendar_describe(frequency, entry, delay_minutes));
     }
     return json_pack("{s:s, s:s, s:s, s:o, s:s, s:b, s:b, s:s?}", "name", timer->name, "command",

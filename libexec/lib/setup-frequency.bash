@@ -10,16 +10,6 @@ check_frequency() {
         give_up usage "--backup-every: ${option[backup_every]@Q} is none of 5m, 10m, 15m, 30m and hourly"
 }
 
-# take_frequency: a schedule that names only one kind of backup has no other.
-take_frequency() {
-    [[ -n ${option[backup_every]} ]] || return 0
-    {
-        printf '%s\n' backup: '  schedule:'
-        [[ -n $(read_draft policies/backup.yaml .backup.schedule) ]] || printf '%s\n' '    full_backup:' '      frequency: daily'
-        printf '%s\n' '    incremental_backup:' "      frequency: ${option[backup_every]}"
-    } | merge_into_draft policies/backup.yaml
-}
-
 # time_interim_run: runs on each host. The first run leaves what the second one, which is measured, need not look up.
 time_interim_run() {
     cx-backup run --interim --quiet >/dev/null

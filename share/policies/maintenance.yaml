@@ -1,6 +1,6 @@
 # The regular work, by how often it is done: `scripts/maintenance daily` does what `daily` lists. A copy of
-# this file in /etc/caxton/policies overrides it; `caxton config policy maintenance` shows what is in force. A file
-# without any of the four lists keeps them. With their defaults, beside the four lists:
+# this file in /etc/caxton/policies overrides it; `caxton config policy maintenance` shows what is in force. A list
+# that it leaves out stays as it is here, and [] has no task. With their defaults, beside the four lists:
 #   schedule: {time: 04:00, weekday: sunday, day: 1}    # when scripts/schedule lets timers go off
 #   logs: {max_age: 1d, max_megabytes: 64, keep: 14}    # rotated when so old or large; so many are kept
 #   leftovers: {temp_age: 1d, old_data_age: 30d}        # removed when older: temporary files, DIR.old-…

@@ -313,7 +313,7 @@ next_review_has() {
 }
 
 @test "the policy decides what is done: a task that is taken out does not run, an unknown one is named" {
-    echo 'maintenance: {daily: [cleanup_temp_files]}' >"$dir/node-1/etc/policies/maintenance.yaml"
+    echo 'maintenance: {daily: [cleanup_temp_files], weekly: []}' >"$dir/node-1/etc/policies/maintenance.yaml"
     maintain daily
     assert_equal "$(jq -sc '[.[] | select(.phase == "daily" and .status == "ok") | .step]' <<<"$output")" '["cleanup_temp_files"]'
     maintain weekly

@@ -73,15 +73,28 @@ END
     assert_json '.health_checks.cluster_health.conditions | length' 3
 }
 
-@test "a setting of maintenance takes no task away, and a list that is left out is a warning" {
+@test "a setting of maintenance takes no task away, and a list that is left out stays as installed" {
     echo 'maintenance: {schedule: {time: "05:00"}}' >"$policies/maintenance.yaml"
     run --separate-stderr cx-config policy maintenance
     assert_json '.maintenance.daily[0]' rotate_logs
 
     echo 'maintenance: {daily: [rotate_logs], monthly: [], quarterly: []}' >"$policies/maintenance.yaml"
-    run --separate-stderr cx-config check
-    assert_success
-    assert_json '[.warnings[].key]' '["maintenance.weekly"]'
+    run -0 --separate-stderr cx-config policy maintenance
+    assert_json '.maintenance | [.daily, .weekly[0], .monthly]' '[["rotate_logs"],"compact_database",[]]'
+}
+
+@test "a kind of backup that the schedule does not name keeps its default, and only never ends one" {
+    times_of() { # SCHEDULE
+        echo "backup: {destinations: [{type: local, path: /b}], schedule: $1}" >"$policies/backup.yaml"
+        cx-config timers --backups | jq -r '[.timers[] | select(.name == "cx-backup").when[].systemd] | join(", ")'
+    }
+    assert_equal "$(times_of '{full_backup: {retention: 90d}}')" '*-*-* 02:00, hourly'
+    assert_equal "$(times_of '{incremental_backup: {frequency: 15m}}')" '*-*-* 02:00, *:0/15'
+    assert_equal "$(times_of '{incremental_backup: {frequency: never}}')" '*-*-* 02:00'
+    assert_equal "$(times_of '{full_backup: {frequency: never, retention: 90d}}')" hourly
+    run -0 cx-config policy backup
+    validate_schema cx-config-policy-backup
+    assert_json .backup.schedule.full_backup.retention 90d
 }
 
 @test "an unused action with a near name is a warning, and the file is used" {

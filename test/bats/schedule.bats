@@ -39,7 +39,7 @@ END
     assert_json '[.changed, ([.files[].action] | unique)]' '[false,["unchanged"]]'
 
     # Another time for one, nothing to do for another, and no renewal.
-    printf '%s\n' 'maintenance:' '  daily: [rotate_logs]' '  monthly: [security_audit]' '  quarterly: [upgrade_planning]' \
+    printf '%s\n' 'maintenance:' '  weekly: []' '  monthly: [security_audit]' '  quarterly: [upgrade_planning]' \
         '  schedule: {time: "05:30", day: 7}' '  certificates: {renew: false}' >"$BATS_TEST_TMPDIR/etc/policies/maintenance.yaml"
     run --separate-stderr schedule --yes --systemd --output "$units"
     assert_json '[.files[] | select(.action == "removed") | .path | split("/") | last] | sort | join(" ")' \

@@ -120,9 +120,10 @@ static void a_backup_policy_has_times_places_and_components(void **state)
          "2:51 backup.schedule.full_backup.day: a backup that is daily can't have a day\n"},
         {BACKUP("{full_backup: {frequency: monthly, day: 31}}", LOCAL),
          "2:53 backup.schedule.full_backup.day: must be from 1 to 28\n"},
-        {BACKUP("{full: {}}", LOCAL),
-         "2:13 backup.schedule: full_backup or incremental_backup is needed\n"
-         "2:14 backup.schedule.full: unknown key \"full\"\n"},
+        {BACKUP("{full_backup: {frequency: never, day: friday, time: 03:00}}", LOCAL), ""},
+        {BACKUP("{full_backup: {frequency: never}, incremental_backup: {frequency: never}}", LOCAL),
+         "2:13 backup.schedule: only one kind of backup can have the frequency never\n"},
+        {BACKUP("{full: {}}", LOCAL), "2:14 backup.schedule.full: unknown key \"full\"\n"},
         {BACKUP(DAILY, "{type: local, path: b}"),
          "4:27 backup.destinations[0].path: \"b\" is not an absolute path\n"},
         {BACKUP(DAILY, "{type: local, bucket: b}"),

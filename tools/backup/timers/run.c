@@ -94,7 +94,8 @@ static bool is_incremental_due(const struct session *session, const json_t *incr
                                int64_t last_ms, bool is_last_interim)
 {
     return backup_is_due(incremental, last_ms, cx_wall_ms()) ||
-           (is_last_interim && incremental != NULL && session->pace->turn != TURN_BETWEEN);
+           (is_last_interim && cx_backup_is_scheduled(incremental) &&
+            session->pace->turn != TURN_BETWEEN);
 }
 
 /* Finds what is due by the newest backup that the host remembers. False: it takes a listing. The first backup of an hour is no

@@ -43,7 +43,7 @@ bool backup_is_due(const json_t *entry, int64_t last_ms, int64_t now_ms)
 {
     const char *frequency = cx_json_text_or_empty(entry, "frequency");
 
-    return json_is_object(entry) &&
+    return cx_backup_is_scheduled(entry) &&
            (last_ms == 0 || last_ms < cx_calendar_last_due(frequency, entry, now_ms));
 }
 
