@@ -168,6 +168,8 @@ def check_place(place, listed, is_thorough):
             yield f"{where}, given no node that could grant the lease: {result.returncode}"
     elif option != "--without" and (result.returncode, result.stdout, result.stderr) != (0, "", ""):
         yield f"{where}, given an empty list: {result.returncode} {result.stdout}{result.stderr}"
+    if command["name"] in ("verify", "drill", "ping", "wait") and (status := run(line("-"), "").returncode) != 66:
+        yield f"{where}, given an empty pipe: {status}"
 
 
 def check_feeding(is_thorough):

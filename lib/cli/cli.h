@@ -92,7 +92,8 @@ struct cx_command {
     struct {
         const char *kind; /* of the ids in the arguments; NULL: they are none */
         cx_ids_mode mode;
-        bool finds_node; /* by itself, so the input does not set --node */
+        bool finds_node;  /* by itself, so the input does not set --node */
+        bool needs_input; /* its exit status is an answer: see cx_ids_query */
         /* Options that choose things without ids; ends with NULL. If one is given, or none exists, or ids are typed,
          * then `-` may be the nodes to look on. */
         const char *const *selectors;

@@ -127,7 +127,8 @@ static bool read_ids(struct dash *dash, json_t **found, cx_err *err)
     CX_AUTO(cx_list_free) cx_list open = find_open_options(dash);
     bool has_others = selectors != NULL && dash->run->arg_count > 1;
     bool is_selected = has_others || (selectors != NULL && selectors[0] == NULL);
-    cx_ids_query query = {.kind = dash->kind, .options = &open};
+    cx_ids_query query = {
+        .kind = dash->kind, .options = &open, .needs_input = command->ids.needs_input};
 
     for (; selectors != NULL && *selectors != NULL; selectors++)
         is_selected |= is_given(dash, *selectors);

@@ -178,6 +178,25 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
     return true;
 }
 
+static bool add_document(struct reader *reader, json_t *document, cx_err *err);
+
+/* Adds the other backups of a whole host: `create` prints those of the services below the node's. */
+static bool add_service_backups(struct reader *reader, const json_t *document, cx_err *err)
+{
+    const json_t *unsaved = json_array_get(json_object_get(document, "unsaved_services"), 0);
+    json_t *service;
+    size_t at;
+
+    if (unsaved != NULL && reader->query->needs_input)
+        return cx_fail(err, CX_INVALID, "the command before has not saved %s",
+                       cx_json_text_or_empty(unsaved, "name")) ||
+               cx_hint(err, "%s", cx_json_text_or_empty(unsaved, "reason"));
+    json_array_foreach (json_object_get(document, "services"), at, service)
+        if (!add_document(reader, service, err))
+            return false;
+    return true;
+}
+
 static bool add_document(struct reader *reader, json_t *document, cx_err *err)
 {
     const cx_id_kind *kind = reader->query->kind;
@@ -191,7 +210,7 @@ static bool add_document(struct reader *reader, json_t *document, cx_err *err)
     json_array_foreach (list, at, item)
         if (!add_item(reader, item, document, err))
             return cx_wrap(err, "item %zu", at + 1);
-    return true;
+    return strcmp(kind->name, "backup") != 0 || add_service_backups(reader, document, err);
 }
 
 /* One value of the input, which begins in *line; `jq -s` makes an array of documents. *size gets its bytes. */
@@ -248,6 +267,7 @@ bool cx_ids_parse(cx_bytes text, const cx_ids_query *query, json_t **found, cx_e
     CX_AUTO(close_reader)
     struct reader reader = {.query = query, .found = json_array(), .seen = json_object()};
     size_t at = text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
+    bool is_blank = true;
 
     if (regcomp(&reader.pattern, kind->pattern != NULL ? kind->pattern : ".",
                 REG_EXTENDED | REG_NOSUB) != 0)
@@ -255,11 +275,12 @@ bool cx_ids_parse(cx_bytes text, const cx_ids_query *query, json_t **found, cx_e
     for (size_t line = 1; at < text.size;) {
         cx_bytes rest = {text.data + at, text.size - at};
         bool is_word = kind->may_be_bare && !is_one_of(rest.data[0], "{[\"");
+        bool is_space = is_one_of(rest.data[0], " \t\r\n");
         size_t size = 1;
 
-        if (!is_one_of(rest.data[0], " \t\r\n") &&
-            !(is_word ? add_word(&reader, rest, &size, err)
-                      : add_json(&reader, rest, &size, &line, err))) {
+        is_blank &= is_space;
+        if (!is_space && !(is_word ? add_word(&reader, rest, &size, err)
+                                   : add_json(&reader, rest, &size, &line, err))) {
             if (cx_code_status(err->code) != EX_DATAERR)
                 err->code = CX_INVALID;
             if (err->hint[0] == '\0')
@@ -269,6 +290,9 @@ bool cx_ids_parse(cx_bytes text, const cx_ids_query *query, json_t **found, cx_e
         for (; size > 0; size--)
             line += text.data[at++] == '\n';
     }
+    if (is_blank && query->needs_input)
+        return cx_fail(err, CX_NOT_FOUND, "stdin is empty, so no %s was checked", kind->name) ||
+               cx_hint(err, "check that the command before it works; [] means no work");
     *found = CX_TAKE(reader.found);
     return true;
 }

@@ -32,10 +32,11 @@ typedef struct cx_ids_query {
     const cx_list *options; /* the places that are wanted, by their options; NULL: none */
     bool needs_objects;     /* a JSON string is not enough */
     bool takes_hosted;      /* nodes: the object of an agent, say, stands for its node */
+    bool needs_input; /* the input of a command that has failed is an error, and not "no work" */
 } cx_ids_query;
 
 /* Reads any number of JSON values: documents with a list, arrays, objects, strings. *found is an array, maybe empty, of
  * {"id", "item": its object or string, "place": {OPTION: value}}. The same id in the same place counts once. Whatever
- * is no id of this kind fails with exit status 65 and names its line. */
+ * is no id of this kind fails with exit status 65 and names its line. With needs_input, a blank text is NOT_FOUND. */
 CX_MUST_CHECK bool cx_ids_parse(cx_bytes text, const cx_ids_query *query, json_t **found,
                                 cx_err *err);

@@ -104,13 +104,13 @@ run_for_each() {
     exit "$result"
 }
 
-# take_ids KIND HOW: if an argument is `-`, reads ids of this kind from stdin (cx-config ids). One id takes the place of the `-`,
+# take_ids KIND HOW [--needs-input]: if an argument is `-`, reads ids of this kind from stdin (cx-config ids). One id takes the place of the `-`,
 # and none ends the script. HOW says what several mean: `each`, a run for each; `apart`, the same for a script that prints no
 # records; `list`, A,B,C; `one`, an error.
 take_ids() {
     local text ids=() i
     [[ -n $dash_at ]] || return 0
-    text=$(cx-config ids "$1") || exit
+    text=$(cx-config ids "$1" "${@:3}") || exit
     [[ -z $text ]] || mapfile -t ids <<<"$text"
     for i in "${ids[@]}"; do
         [[ $1 != node ]] || is_id "$i" || give_up invalid "stdin has the address $i, but the name of a node is needed"

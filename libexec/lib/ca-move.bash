@@ -288,7 +288,7 @@ announce_ca() {
 back_up_ca() {
     if ! has_backups; then
         outcome=skipped detail="backups are not set up on this host"
-    elif ! is_planned && ! tool cx-backup create --wait 10m --progress none --json >/dev/null; then
+    elif ! is_planned && ! tool cx-backup create --no-services --wait 10m --progress none --json >/dev/null; then
         outcome=skipped detail="the backup has failed, in at least one storage location: $(<"$scratch/reason")"
         : >"$scratch/reason"
         say "$detail. To save the CA, fix that and run: sudo caxton backup create"

@@ -543,7 +543,7 @@ check_arguments() {
     fi
     if [[ -n $kind ]]; then
         kind=${kind#needs_}
-        take_ids "$kind" each
+        if [[ ${option[phase]} == detect ]]; then take_ids "$kind" each --needs-input; else take_ids "$kind" each; fi
         target=${arguments[0]-}
         [[ $kind == node ]] || list="caxton health services --all"
         is_id "$target" || give_up usage "which $kind?" "$typed_name ${kind^^}; $list names them"

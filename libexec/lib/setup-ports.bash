@@ -72,5 +72,5 @@ change_ports() {
 save_closed_ports() {
     [[ $wanted_ports == closed ]] && $changed && ! is_dry_run && has_backups || return 0
     tick "back up the configuration"
-    cx-backup create --wait 10s --timeout 1m --json &>/dev/null || tell "A recovery keeps the ports closed only after the next backup."
+    cx-backup create --no-services --wait 10s --timeout 1m --json &>/dev/null || tell "A recovery keeps the ports closed only after the next backup."
 }

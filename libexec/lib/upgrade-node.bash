@@ -108,7 +108,7 @@ $(<"$lib/backups.bash")"'
         cx-config get data_dir >/dev/null || exit
         if has_backups || [[ -d $keys && ! -x $keys ]]; then echo true; else echo false; fi' has-backups)
     [[ $document != false ]] || { echo false && return; }
-    document=$(CX_REMOTE_TIMEOUT=$command_timeout on_node "$1" cx-backup create --wait "${command_timeout}s" --progress none --json) || status=$?
+    document=$(CX_REMOTE_TIMEOUT=$command_timeout on_node "$1" cx-backup create --no-services --wait "${command_timeout}s" --progress none --json) || status=$?
     ((status <= 1)) || fail_step "no backup: $(<"$scratch/reason"); --backup-command none upgrades without backups"
     jq -e 'any(.destinations[]?; .verified)' <<<"$document" >/dev/null || fail_step "$1 has no verified backup"
     jq -e '(.missing_count // 0) == 0' <<<"$document" >/dev/null ||

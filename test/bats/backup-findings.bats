@@ -120,7 +120,7 @@ type_command() {
     set_up_node
     echo first >src/file
     echo "backup: {paths: [$PWD/src]}" >etc/services/files.yaml
-    cx-backup create
+    cx-backup create --no-services
     cx-backup create --service files
     rm -r repo data/.cx-backup-findings.json # release 0.3.0 kept none
 
@@ -138,7 +138,7 @@ type_command() {
     set_up_node
     head -c 500k /dev/urandom >src/file
     echo "backup: {paths: [$PWD/src]}" >etc/services/files.yaml
-    cx-backup create
+    cx-backup create --no-services
     cx-backup create --service files
     find "$stored/packs" -size +400k -exec truncate -s 1000 {} +
     run -1 cx-restore drill --name files --no-start --scratch "$PWD"
@@ -213,7 +213,7 @@ type_command() {
     faketime -f -122d openssl req -x509 -newkey ed25519 -nodes -subj /CN=web-1 -days 90 -keyout etc/certs/node.key -out etc/certs/node.crt
     old=$(faketime -f -122d cx-backup create | jq -r .id)
     echo "backup: {paths: [$PWD/src]}" >etc/services/files.yaml
-    cx-backup create
+    cx-backup create --no-services
     run -0 --separate-stderr cx-restore drill "$old"
     [[ $stderr == *files.yaml*expired* ]]
 }

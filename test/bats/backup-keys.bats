@@ -52,7 +52,8 @@ type_kit() {
     [[ ! -e recovery-kit.age ]]
     run -0 type_kit "a long passphrase" "a long passphrase"
     run -64 timeout 60 script -qec "caxton backup kit" /dev/null </dev/null
-    cx-backup kit check recovery-kit.age --passphrase-file - <<<"a long passphrase"
+    run -1 --separate-stderr cx-backup kit check recovery-kit.age --passphrase-file - <<<"a long passphrase"
+    assert_json .reason "the kit knows no storage"
 }
 
 # bats test_tags=ci

@@ -93,7 +93,8 @@ has_no_guard() {
     describe "after: $(shell 'rm works')"
     run -1 cx-backup create --service shop --quiet
     assert_json '[.missing[].path, .destinations[].verified]' '["backup.after",true]'
-    run -0 cx-backup status --name shop
+    run -1 cx-backup status --name shop
+    assert_json ".destinations[0] | [.backups, .failure != null]" "[1,true]"
     run -0 cx-backup resume --dry-run
     validate_schema cx-backup-resume
     assert_json .paused '["shop"]'
@@ -166,7 +167,7 @@ due_at() {
     describe "stop: [shop]"
     assert_equal "$(due_at "03 15:00") $(due_at "04 02:01")" "null full"
 
-    set_policy "schedule: {full_backup: {frequency: daily}}"
+    set_policy "schedule: {full_backup: {frequency: daily}, incremental_backup: {frequency: never}}"
     describe "frequency: hourly"
     assert_equal "$(due_at "03 12:30") $(due_at "03 13:01")" "null incremental"
     run -1 at "03 16:00" status --name shop
@@ -175,7 +176,7 @@ due_at() {
 }
 
 @test "the timer gains the times of a service that the policy's would miss" {
-    set_policy "schedule: {full_backup: {frequency: weekly, day: friday, time: '03:15'}}"
+    set_policy "schedule: {full_backup: {frequency: weekly, day: friday, time: '03:15'}, incremental_backup: {frequency: never}}"
     local row
     for row in 'weekly|' 'daily|*-*-* 03:15' 'monthly|*-*-01 03:15' 'hourly|hourly'; do
         describe "frequency: ${row%|*}"
@@ -211,7 +212,7 @@ assert_upkeep_leaves() {
     local kept=() today
     export TZ=UTC
     today=$(date +%F)
-    set_policy "schedule: {full_backup: {frequency: daily}}"
+    set_policy "schedule: {full_backup: {frequency: daily}, incremental_backup: {frequency: never}}"
     describe "frequency: hourly"
     kept+=("$(timer_at "$today 02:30 UTC 9 days ago")")
     timer_at "$today 03:30 UTC 9 days ago" | grep incremental

@@ -42,7 +42,7 @@ verify_newest() {
     for day in 0 1; do
         at $day 4 cx-backup create --quiet --path "$PWD/src" --name mine --type full
         at $day 4 cx-backup create --quiet --service shop --type full
-        at $day 4 cx-backup create --quiet --type full
+        at $day 4 cx-backup create --no-services --quiet --type full
     done
     # The node's backups have stopped, so its old ones stay.
     run -0 cx-backup run --quiet --services
@@ -178,7 +178,7 @@ verify_newest() {
     head -c 300000 /dev/urandom >src/lost
     cx-backup create --quiet --service shop
     rm src/lost "$(largest_pack)"
-    cx-backup create --quiet
+    cx-backup create --no-services --quiet
     run -1 cx-backup prune --quiet --discard-doubtful
     assert_json '[.removed, .doubtful[].name]' '[[],"shop"]'
     cx-backup create --quiet --service shop

@@ -1012,9 +1012,9 @@ open(sys.argv[1], "wb").write(data)' "$file"
     validate_schema cx-backup-kit
     assert_json '[.changed, .verified, .missing]' '[true,true,[]]'
     [[ $(stat -c %a "$BATS_TEST_TMPDIR/kit.age") == 600 ]]
-    run -0 cx-backup kit check "$BATS_TEST_TMPDIR/kit.age" --passphrase-file "$BATS_TEST_TMPDIR/passphrase"
+    run -1 --separate-stderr cx-backup kit check "$BATS_TEST_TMPDIR/kit.age" --passphrase-file "$BATS_TEST_TMPDIR/passphrase"
     validate_schema cx-backup-kit-check
-    assert_json '[.ok, (.files | map(.path) | index("identity.txt") != null)]' '[true,true]'
+    assert_json '[.ok, (.files | map(.path) | index("identity.txt") != null)]' '[false,true]'
     # age asks on the terminal.
     mkdir "$BATS_TEST_TMPDIR/open"
     script -qec "age -d -o '$BATS_TEST_TMPDIR/kit.tar' '$BATS_TEST_TMPDIR/kit.age'" /dev/null \

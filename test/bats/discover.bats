@@ -123,7 +123,7 @@ check_says() {
     assert_json '.services[0].backup | [.paths, .exclude]' "[[\"$PWD/big/media\"],[\"$PWD/work\"]]"
 
     caxton edit services/site --from - <<<"{hosts: [node-1], backup: {paths: [$PWD/site, $PWD/big]}}"
-    cx-backup create
+    cx-backup create --no-services
     check_says 'contains("caxton backup create --service site")'
     cx-backup create --service site
     check_says 'contains("caxton backup create --service site") | not'

@@ -179,7 +179,7 @@ back_up_rows() {
 
 @test "drill: it passes with a good backup, fails with one of bad data, and leaves the live data alone" {
     edit services/shop-1 --merge <<<"{user: $(id -un), backup: {verify: [grep, -x, good, .$PWD/srv/shop-1/rows]}}"
-    caxton_on 1 backup create --wait 60s
+    caxton_on 1 backup create --no-services --wait 60s
     back_up_rows good
     echo live >srv/shop-1/rows
 

@@ -229,10 +229,10 @@ holds_with_rest() { # SEED…
     assert_output --partial $' host/etc/web/web.conf\n+listen 81;\n'
     refute_output --partial $'\033'
 
-    run -0 --separate-stderr cx-backup diff --all-names
+    run -0 --separate-stderr cx-backup diff
     validate_schema cx-backup-diff
     assert_json '[.host.packages.added, (.changed | map(.path | select(startswith("etc/"))))]' '[["tool"],["etc/passwd","etc/web/web.conf"]]'
-    run -0 --separate-stderr cx-backup diff
+    run -0 --separate-stderr cx-backup diff --no-services
     assert_json '[.changed[].path]' '["audit.log"]'
 }
 

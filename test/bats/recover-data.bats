@@ -31,7 +31,7 @@ setup() {
 pin_backups() {
     local name
     for name; do cx-backup create --quiet --repo "$W/repo" --service "$name" >/dev/null; done
-    cx-backup create --quiet --repo "$W/repo" >/dev/null
+    cx-backup create --no-services --quiet --repo "$W/repo" >/dev/null
     cx-restore run --quiet --repo "$W/repo" --component configuration --target lost/old >/dev/null
     cx-backup list --repo "$W/repo" --json | jq --arg w "$W" '[.backups[] | {name, id, repo: "\($w)/repo", trusted_key: "\($w)/lost/sign.pub"}]
         | {format: 1, node_id: "node-1", backups: ., pending: map(if .name then "service \(.name)" else "node" end)}' >lost/recovering
@@ -176,7 +176,7 @@ END
     cx-queue send --to count --text one --wait 10s >/dev/null
     cx-agents suspend count >/dev/null
     cx-queue send --to count --text two >/dev/null
-    run -0 cx-backup create --quiet --repo "$W/first"
+    run -0 cx-backup create --no-services --quiet --repo "$W/first"
     assert_json 'any(.left_out[]; .path == "/usr/share" and .on_purpose)' true
     pin_backups
     local-cluster stop node-1 node --dir "$CLUSTER" >/dev/null

@@ -44,7 +44,7 @@ describe() {
 }
 
 back_up() {
-    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    cx-backup create --no-services --quiet >"$BATS_TEST_TMPDIR/out"
     cx-backup create --quiet --service shop >"$BATS_TEST_TMPDIR/out"
 }
 
@@ -126,7 +126,7 @@ readable_by() {
 
 @test "root's scratch node has a user and a key of its own, and the node's user gets nothing of the backup" {
     ((EUID == 0)) || skip "needs root"
-    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    cx-backup create --no-services --quiet >"$BATS_TEST_TMPDIR/out"
     chown daemon "$data"
     run --separate-stderr cx-restore drill --keep --scratch /var/tmp
     kept=$(jq -r .scratch <<<"$output")
@@ -144,7 +144,7 @@ readable_by() {
 
 @test "root drills with programs and a scratch directory that no other user can reach" {
     ((EUID == 0)) || skip "needs root"
-    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    cx-backup create --no-services --quiet >"$BATS_TEST_TMPDIR/out"
     umask 077
     mkdir "$BATS_TEST_TMPDIR/closed"
     install -m 0700 "$CX_BUILD"/cx-{restore,node} "$BATS_TEST_TMPDIR/closed"
@@ -269,7 +269,7 @@ node_reports_drill_of() { # TIME
 # bats test_tags=long
 @test "the backup of another node starts as the drill's user, also on a terminal" {
     ((EUID == 0)) || skip "needs root"
-    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    cx-backup create --no-services --quiet >"$BATS_TEST_TMPDIR/out"
     printf 'node_id: other\ndata_dir: %s\ncluster: %s\n' "$data" "$(cx-config get cluster --raw)" >"$BATS_TEST_TMPDIR/config.yaml"
     script -qec "cx-restore drill --config $BATS_TEST_TMPDIR/config.yaml --repo $dir/backups --node-id node-1 --keep --json \
         --identity $etc/backup/identity.txt --trusted-key $etc/backup/sign.pub >$BATS_TEST_TMPDIR/out" /dev/null </dev/null

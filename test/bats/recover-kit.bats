@@ -157,8 +157,8 @@ by_hand() {
     assert_json '[.verified, .hosts[1].verified]' '[false,false]'
 
     mv storage unmounted
-    run -0 check third.age
-    assert_json '[.ok, .verified]' '[true,false]'
+    run -1 --separate-stderr check third.age
+    assert_json '[.ok, .verified]' '[false,false]'
 }
 
 @test "without an owner's certificate the CA's key signs; another host gets a kit for itself alone" {

@@ -176,7 +176,7 @@ END
     cx-backup kit --output kit.age --passphrase-file src/kit.txt --quiet >out
     for name in check open restore verify list dry; do cp kit.age "src/$name.age"; done
     ln -s src link
-    cx-backup kit check link/check.age --passphrase-file - <src/check.txt >out
+    cx-backup kit check link/check.age --repo "$repo" --passphrase-file - <src/check.txt >out
     cx-backup kit open src/open.age --passphrase-file src/open.txt --output opened >out
     cx-restore run "$id" --repo "$repo" --target restored --kit src/restore.age --passphrase-file src/restore.txt >out
     cx-restore run "$id" --repo "$repo" --target planned --kit src/dry.age --passphrase-file src/dry.txt --dry-run >out

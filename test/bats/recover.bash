@@ -43,7 +43,7 @@ add_agent() { # HOST NAME
 back_up() {
     local host
     for host; do
-        wait_until 20 on "$host" cx-backup create --quiet
+        wait_until 20 on "$host" cx-backup create --no-services --quiet
         wait_until 20 on "$host" cx-backup create --quiet --service "shop-${host##*-}"
     done
 }
@@ -95,7 +95,7 @@ assert_whole() {
     assert_equal "$(<"srv/shop-${1##*-}/rows")" "rows of ${1##*-}"
     [[ -e $1/data-settings/current/policies/backup.yaml && ! -e $1/etc/config.yaml.recovering ]]
     wait_until 30 is_full_member "$@"
-    wait_until 20 on "$1" cx-backup create --quiet
+    wait_until 20 on "$1" cx-backup create --no-services --quiet
 }
 
 # assert_lost HOST NAMES: the status there calls exactly these nodes lost.

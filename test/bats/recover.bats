@@ -384,8 +384,8 @@ ask_roamer() {
     make_cluster 1
     make_kit
     on old/node-1 cx-backup keygen --output "$PWD/other" >/dev/null 2>&1
-    wait_until 20 on old/node-1 cx-backup create --quiet
-    id=$(on old/node-1 cx-backup create --quiet --wait 20s --recipients-file other/recipients.txt | jq -er .id)
+    wait_until 20 on old/node-1 cx-backup create --no-services --quiet
+    id=$(on old/node-1 cx-backup create --no-services --quiet --wait 20s --recipients-file other/recipients.txt | jq -er .id)
     wait_until 20 on old/node-1 cx-backup create --quiet --recipients-file other/recipients.txt --service shop-1
     lose old/node-1
     recover_words new/refused 29
@@ -491,7 +491,7 @@ ask_roamer() {
     on old/node-1 cx-config apply settings >/dev/null
     make_kit
     wait_until 20 on old/node-1 cx-backup records
-    wait_until 20 on old/node-1 cx-backup create --quiet --repo "$PWD/second"
+    wait_until 20 on old/node-1 cx-backup create --no-services --quiet --repo "$PWD/second"
     lose old/node-1
     mv second away
     assert_refusal 69 "may have more backups of node-1"
@@ -509,7 +509,7 @@ ask_roamer() {
         install /bin/true /srv/$name
         echo "{\"id\": \"$name\", \"command\": [\"/srv/$name\"]}" | cx-agents deploy - || true # the node has another /srv
     done
-    cx-backup create --quiet' >/dev/null
+    cx-backup create --no-services --quiet' >/dev/null
     echo 'checks: {up: {exec: [/srv/check]}}' >settings/services/later.yaml
     on old/node-1 cx-config apply settings >/dev/null
     lose old/node-2

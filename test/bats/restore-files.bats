@@ -484,7 +484,7 @@ YAML
     run -1 --separate-stderr cx-restore drill --repo repo --no-start --scratch "$W"
     validate_schema cx-restore-drill
     assert_json '.steps[0].detail | contains("shop.yaml") and contains("`sudo caxton backup create`")' true
-    cx-backup create --quiet --repo repo
+    cx-backup create --no-services --quiet --repo repo
     cx-restore drill --repo repo --no-start --scratch "$W"
 }
 

@@ -313,8 +313,8 @@ class Cluster:
     def restore(self, fault, wait):
         host, away = self.hosts[fault["node"]], [self.hosts[name] for name in fault["away"]]
         keys, repo, patience = self.work / "keys", self.work / "backups", f"--timeout {PATIENCE_SECONDS}"
-        self.run("cx-backup", "create", "--repo", repo, "--recipients-file", keys / "recipients.txt", "--sign-key", keys / "sign.key",
-                 host=host)
+        self.run("cx-backup", "create", "--no-services", "--repo", repo, "--recipients-file", keys / "recipients.txt",
+                 "--sign-key", keys / "sign.key", host=host)
         for other in away:
             self.kill_host(other)
         # With two away, the restored node is one of the three that granted this lease. It is not renewed within a run.

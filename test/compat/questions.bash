@@ -154,7 +154,7 @@ ask_stopped_node() {
     ask "node audit" 'del(.path)' cx-node audit verify --json
     ask "upgrade status" '{run_id, state, to}' rolling-upgrade --status
     ask bundle '.files | map(.path // .name) | sort' cx-bundle inspect "$SCENE/bundle.tar.zst" --json
-    ask kit '{ok, cluster}' cx-backup kit check "$SCENE/kit" --passphrase-file "$SCENE/passphrase" --json
+    ask kit '{ok, cluster}' cx-backup kit check "$SCENE/kit" --repo "$SCENE/repo" --passphrase-file "$SCENE/passphrase" --json
 }
 
 restored_files() {

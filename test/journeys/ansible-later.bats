@@ -59,7 +59,7 @@ value_on() { # NAME KEY
     on node-1 cx-ca issue --operator deployer --role admin --output /root/deployer/.config/caxton >&2
     on node-1 env HOME=/root/deployer cx-agents deploy --node node-2 --wait 60s - <<<'{"id": "tally", "command": ["counter"]}'
     on node-1 cx-queue send --to tally --id before --content 1 --wait 30s
-    backup=$(on node-2 cx-backup create --json | jq -er .id)
+    backup=$(on node-2 cx-backup create --no-services --json | jq -er .id)
     ca=$(<"$MACHINES/node-1/etc/caxton/ca/ca.crt")
 
     play -e 'cx_install_package=cx_*.deb'

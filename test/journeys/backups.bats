@@ -144,7 +144,7 @@ AGENT
     on node-1 tee /var/www/html/index.html <<<shop
     redis --pass 'two words' set order paid
     as_user node-1 'sudo install -m 644 /usr/share/cx/services/{postgresql,nginx,redis}.yaml /etc/caxton/services/'
-    on node-1 cx-backup create --wait 2m # a drill wants the new descriptions in the node's backup
+    on node-1 cx-backup create --no-services --wait 2m # a drill wants the new descriptions in the node's backup
     run_timer cx-backup-services
 
     # The scratch node and each `verify` work in the sandbox of the drill's unit.

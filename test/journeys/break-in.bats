@@ -69,7 +69,7 @@ type_recovery() {
 
 @test "break-in: a rehearsal takes a typed passphrase, and opens no port" {
     in_container 'echo "  added: {image: shop/front, command: [sleep, 1d]}" >>/app/compose.yaml'
-    as_user node-1 'sudo cx-backup create --wait 5m' >&2
+    as_user node-1 'sudo cx-backup create --no-services --wait 5m' >&2
     back_up app
     new_machines node-3
     import_web node-3

@@ -35,7 +35,7 @@ END
         mariadb -e "CREATE DATABASE shop; USE shop; CREATE TABLE orders AS SELECT seq FROM seq_1_to_7"; systemctl start shop importer'
     follow node-1 doc/backup-storage.md "A network mount" 1
     wait_until 60 on node-1 systemctl is-active --quiet cx-backup-drill.timer
-    as_user node-1 'sudo cx-backup create --wait 2m && sudo cx-backup create --wait 2m --service shop'
+    as_user node-1 'sudo cx-backup create --no-services --wait 2m && sudo cx-backup create --wait 2m --service shop'
 }
 
 @test "restore order: the timer's drill loads the dump, and the application starts only when its rows are back" {

@@ -145,7 +145,7 @@ is_recoverable() {
     run ! on node-1 systemctl is-active cx-jobs-interim.timer
     write_note new
     on node-2 cx-backup create --service files --wait 2m >&2
-    on node-2 cx-backup create --wait 2m >&2
+    on node-2 cx-backup create --no-services --wait 2m >&2
     new=$(newest_files)
     for name in node-{1,2}; do
         run_timers "$name" cx-backup cx-backup-services cx-backup-drill cx-renew
@@ -170,7 +170,7 @@ is_recoverable() {
     local forged
     # With the old key, and with a new one that node.key vouches for.
     forged=$(as_node 'echo forged >agents/forged
-        cx-backup create --quiet --type full --sign-key agents/.kept/sign.key --recipients-file agents/.kept/recipients.txt | jq -r .id
+        cx-backup create --no-services --quiet --type full --sign-key agents/.kept/sign.key --recipients-file agents/.kept/recipients.txt | jq -r .id
         mkdir -p agents/.own/policies
         cp /var/lib/caxton-settings/current/policies/backup.yaml agents/.own/policies
         cp -r /var/lib/caxton-settings/current/secrets agents/.own
@@ -178,7 +178,7 @@ is_recoverable() {
         export CX_CONFIG=$PWD/agents/.own/config.yaml
         cx-backup keygen --quiet >/dev/null
         cx-backup records --quiet | jq -e ".destinations[0].proof" >&2
-        cx-backup create --quiet --type full --wait 2m | jq -r .id')
+        cx-backup create --no-services --quiet --type full --wait 2m | jq -r .id')
     assert_equal "$(wc -l <<<"$forged")" 2
     for forged in $forged; do
         run ! on node-2 cx-restore run "$forged" --target /root/out

@@ -75,7 +75,7 @@ recoverable() {
     as_user node-1 'sudo cx-backup create --service mariadb --wait 2m && sudo touch /run/stop-uploads'
     wait "$writer"
     after=$(list_uploads node-1 | wc -l)
-    as_user node-1 'sudo cx-backup create --wait 2m && sudo caxton backup drill'
+    as_user node-1 'sudo cx-backup create --no-services --wait 2m && sudo caxton backup drill'
     wait_until 60 recoverable node-1 '.status == "ok"'
 
     new_machines node-2

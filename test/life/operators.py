@@ -343,7 +343,7 @@ def second_cluster(cluster):
     began = time.time()
     if not is_noticed():
         recover_on_spare(cluster)
-        cluster.type("sudo cx-backup create --wait 2m").check()
+        cluster.type("sudo cx-backup create --no-services --wait 2m").check()
         if not is_noticed():
             return
         with cluster.history.trouble("revoked", "second_cluster", cluster.ca_host):

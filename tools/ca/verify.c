@@ -182,6 +182,7 @@ static bool verify_certificate(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command ca_verify = {
     .name = "verify",
+    .ids = {.needs_input = true},
     .summary = "check whether a certificate would be accepted, and if not, why",
     .description =
         "Checks the chain, the dates, the revocation list, the purpose and the identity. "

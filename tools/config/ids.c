@@ -4,13 +4,24 @@
 #include "base/io.h"
 #include "commands.h"
 
+struct ids_options {
+    bool needs_input;
+};
+
+static const cx_option options[] = {
+    {"needs-input", CX_FLAG(struct ids_options, needs_input), NULL, NULL,
+     "end with 66 if stdin is empty; for a script whose exit status is an answer"},
+    {0},
+};
+
 static bool print_ids(cx_run *run, const void *parsed, cx_err *err)
 {
-    const cx_ids_query query = {.kind = cx_id_kind_find(run->args[0])};
+    const struct ids_options *option = parsed;
+    const cx_ids_query query = {.kind = cx_id_kind_find(run->args[0]),
+                                .needs_input = option->needs_input};
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     CX_AUTO(cx_json_free) json_t *found = NULL;
 
-    (void)parsed;
     if (query.kind == NULL) {
         for (const cx_id_kind *kind = cx_id_kinds; kind->name != NULL; kind++)
             cx_buffer_addf(&text, " %s", kind->name);
@@ -35,5 +46,7 @@ const cx_command config_ids = {
     .description = "For scripts that take `-` as the tools do. KIND is node, service, agent or "
                    "another kind of --describe. Nothing is printed unless all of the input is "
                    "right; else the exit status is 65.",
+    .options = options,
+    .options_size = sizeof(struct ids_options),
     .run = print_ids,
 };

@@ -232,7 +232,7 @@ const cx_command config_services = {
     .name = "services",
     .arguments = "[NAME|-]",
     .arguments_max = 1,
-    .ids = {.kind = "service"},
+    .ids = {.kind = "service", .needs_input = true},
     .summary = "print what cx knows of the services of this host, or of all hosts",
     .description =
         "Each service has a service file, services/NAME.yaml beside the configuration or in the "

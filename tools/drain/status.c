@@ -93,7 +93,7 @@ const cx_command drain_wait = {
     .name = "wait",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
-    .ids = {.kind = "node"},
+    .ids = {.kind = "node", .needs_input = true},
     .summary = "wait until the node is in a state (exit 75 when --timeout, 60s, passes)",
     .options = wait_options,
     .options_size = sizeof(struct wait_options),

@@ -117,7 +117,7 @@ const cx_command gossip_ping = {
     .name = "ping",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
-    .ids = {.kind = "node"},
+    .ids = {.kind = "node", .needs_input = true},
     .summary = "measure the round trip to a member, or to every one",
     .options = options,
     .options_size = sizeof(struct ping_options),

@@ -278,6 +278,7 @@ static bool verify_node(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command join_verify = {
     .name = "verify",
+    .ids = {.needs_input = true},
     .summary = "check a started node: members, certificates, API, and a message through an agent",
     .description = "Daemons that were just started get up to --timeout (10s) to answer. Exit "
                    "status 1: a check did not pass.",

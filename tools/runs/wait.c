@@ -157,7 +157,7 @@ const cx_command runs_wait = {
     .arguments = "NODE_ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
-    .ids = {.kind = "node", .mode = CX_IDS_EACH},
+    .ids = {.kind = "node", .mode = CX_IDS_EACH, .needs_input = true},
     .summary = "wait for the jobs, backups and drills that run on a host",
     .description =
         "If the majority needs this node, it waits for the jobs of all hosts. It does not wait for "

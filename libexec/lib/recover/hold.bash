@@ -32,7 +32,7 @@ keep_given_up() {
 # save_given_up: a backup from the time of the hold lacks given-up.json, and would fail its drill until the next one is due.
 save_given_up() {
     [[ -n ${option[give_up]} ]] && is_step_done backups && has_backups || return 0
-    timeout 3m cx-backup create --wait 2m --quiet &>/dev/null ||
+    timeout 3m cx-backup create --no-services --wait 2m --quiet &>/dev/null ||
         add_note "no backup of the node knows yet what was given up: sudo caxton backup create"
 }
 

@@ -50,10 +50,9 @@ static const cx_option options[] = {
      "back up what the service file of SERVICE lists: its directories, and what its commands "
      "print"},
     {"all-names", CX_FLAG(struct create_options, all_names), NULL, NULL,
-     "back up the node, and each service that need not be stopped for it; on a terminal the "
-     "default"},
+     "back up the node, and each service that need not be stopped for it (the default)"},
     {"no-services", CX_FLAG(struct create_options, no_services), NULL, NULL,
-     "back up only the node; the default where JSON is printed"},
+     "back up only the node"},
     {"type", CX_CHOICE(struct create_options, type), "full|incremental|auto", "auto",
      "full reads every file; auto is full when the last full one is a day old"},
     {"component", CX_LIST(struct create_options, components), "C", NULL,
@@ -307,7 +306,7 @@ static bool create_one(cx_run *run, const struct create_options *option, const c
 
 /* ---- the whole host */
 
-/* Adds the service to `saved` or `unsaved` of the result; a terminal is told at once. False: it has failed. */
+/* Adds the service to `saved` or `unsaved` of the result; a terminal is told at once. False: it is not saved. */
 static bool create_service(cx_run *run, struct create_options option, const cx_config *config,
                            const json_t *listed, json_t *result)
 {
@@ -332,7 +331,7 @@ static bool create_service(cx_run *run, struct create_options option, const cx_c
     json_array_append_new(json_object_get(result, "unsaved_services"),
                           json_pack("{s:s, s:b, s:o}", "name", option.service, "needs_stop",
                                     needs_stop, "reason", cx_json_text(err.message)));
-    return needs_stop;
+    return false;
 }
 
 /* One that fails does not keep the others from their backup. */
@@ -359,28 +358,11 @@ static bool create_all(cx_run *run, struct create_options option, const cx_confi
     run->answer_no = !is_whole;
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
-    /* The timer would stop a service that this command has left alone. */
+    /* Unless all is saved, the timer could stop a service that this command has left alone. */
     if (has_node && !run->dry_run)
-        backup_await_status(run, config,
-                            is_whole &&
-                                json_array_size(json_object_get(result, "unsaved_services")) == 0);
+        backup_await_status(run, config, is_whole);
     return has_node &&
            (run->table || (json_object_update(node, result) == 0 && cx_emit(run, node, err)));
-}
-
-static void remark_services(const cx_run *run, const json_t *services)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
-    const json_t *service;
-    size_t at;
-
-    json_array_foreach (services, at, service)
-        if (backup_is_described(service))
-            cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "",
-                           cx_json_text_or_empty(service, "service"));
-    if (names.size > 0)
-        cx_remark(run, "only the node is saved, and not %.300s: %s includes them",
-                  (const char *)names.data, run->table ? "sudo" : "--all-names");
 }
 
 static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
@@ -388,23 +370,17 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
     const struct create_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL, *services = NULL, *document = NULL;
-    const bool is_plain = count_subjects(option) == 0;
-    /* The files and commands of services need root. */
-    const bool takes_all = option->all_names || (is_plain && run->table && geteuid() == 0);
 
     /* A move refuses before any service is asked: it has stopped them, and their failure would page after an --undo. */
     if (!check_options(option, err) || !backup_config(run, &config, err) ||
         (option->place.repos.count == 0 && !backup_check_not_moving(run, err)) ||
         (option->service != NULL && !cx_service_find(config, option->service, &service, err)) ||
-        (is_plain && !backup_load_services(config, &services, err) && takes_all) ||
+        (count_subjects(option) == 0 && !backup_load_services(config, &services, err)) ||
         !backup_announce(run, config, true, err))
         return false;
-    if (takes_all)
+    if (count_subjects(option) == 0)
         return create_all(run, *option, config, services, err);
-    if (!create_one(run, option, config, service, &document, err))
-        return false;
-    remark_services(run, services);
-    return cx_emit(run, document, err);
+    return create_one(run, option, config, service, &document, err) && cx_emit(run, document, err);
 }
 
 const cx_command backup_create = {
@@ -421,8 +397,8 @@ const cx_command backup_create = {
         "out and named in `missing`. The files that settings name are backed up too; `left_out` "
         "names those that are not. One backup holds 50 TB or 16 million files, and one file up to "
         "16 TB; more is refused before the upload. Backups of different names can run at the same "
-        "time, also beside prune. Exit status 1: something is missing, or some storage locations "
-        "did not get the backup; everything else is backed up.",
+        "time, also beside prune. Exit status 1: something is missing, a service is not saved, or "
+        "some storage locations did not get the backup; everything else is backed up.",
     .options = options,
     .options_size = sizeof(struct create_options),
     .changes = true,

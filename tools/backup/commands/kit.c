@@ -450,7 +450,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
         return cx_wrap(err, "%s is written, but the settings lack it, so run this again",
                        option->output);
     put_cluster(kit, document);
-    if (!kit_verify(run, &opened, NULL, cx_timeout_for(run, WAIT_MS), document, NULL, err))
+    if (!kit_verify(run, &opened, NULL, cx_timeout_for(run, WAIT_MS), true, document, err))
         return false;
     if (!json_is_true(json_object_get(document, "verified")) && kit->cluster.repos.count > 0)
         cx_remark(run,

@@ -224,8 +224,9 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
         return false;
     cx_kit_note_given(run, run->args[0], option->passphrase_file);
     if (!kit_check_identity(&kit, err) ||
-        !kit_verify(run, &kit, &option->repos, 0, document, &run->answer_no, err))
+        !kit_verify(run, &kit, &option->repos, 0, false, document, err))
         return false;
+    run->answer_no = !json_is_true(json_object_get(document, "verified"));
     json_object_set_new(document, "ok", json_boolean(!run->answer_no));
     if (run->answer_no)
         cx_remark(run, "the kit is intact, but not verified: %s%s",
@@ -264,14 +265,13 @@ bool kit_check_identity(const cx_kit_content *kit, cx_err *err)
 }
 
 bool kit_verify(const cx_run *run, const cx_kit_content *kit, const cx_list *repos, int64_t wait_ms,
-                json_t *document, bool *has_failed, cx_err *err)
+                bool is_new, json_t *document, cx_err *err)
 {
     CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
     CX_AUTO(cx_list_free) cx_list known_repos = {0};
     CX_AUTO(cx_json_free) json_t *survey = NULL;
     int64_t deadline_ms = cx_now_ms() + wait_ms;
-    bool is_unopened;
 
     if (!read_identities(kit, &identities, err))
         return false;
@@ -285,24 +285,20 @@ bool kit_verify(const cx_run *run, const cx_kit_content *kit, const cx_list *rep
         .kit_dir = directory,
         .repos = repos != NULL && repos->count > 0 ? repos : &known_repos,
         .identities = identities,
-        .only_newest = has_failed == NULL,
-        .is_refused = has_failed,
+        .only_newest = is_new,
     };
 
     if (!unpack_for_survey(kit, directory, err) || !kit_repos(directory, &known_repos, err))
         return false;
-    for (int tries = 0; (is_unopened = try_backups(&spec, document, &survey)) &&
-                        cx_now_ms() + POLL_MS < deadline_ms;
-         tries++) {
+    for (int tries = 0;
+         try_backups(&spec, document, &survey) && cx_now_ms() + POLL_MS < deadline_ms; tries++) {
         if (tries == 0)
             cx_remark(run,
                       "the kit is written; waiting for the hosts to make backups that it opens");
         if (cx_interrupted() || poll(NULL, 0, POLL_MS) < 0)
             break;
     }
-    if (has_failed != NULL && is_unopened)
-        *has_failed = true;
-    note_own_host(run, kit, survey, has_failed == NULL);
+    note_own_host(run, kit, survey, is_new);
     return !cx_interrupted() || cx_fail(err, CX_INTERRUPTED, "interrupted");
 }
 
@@ -314,9 +310,8 @@ const cx_command backup_kit_check = {
     .summary = "open a recovery kit, compare it with its inventory, and try it on the backups",
     .description =
         "It works on any machine that reaches the storage. Exit status 0 means that the kit "
-        "is intact; 1 that it is, but a backup does not open or the storage denies access. "
-        "`verified` is true if the kit has opened the newest backup of each host "
-        "that has one; else `reason` and `hosts` say why not. `needs_new_kit` is true if a host "
+        "has opened the newest backup of each host that has one. With 1 the kit is intact, but "
+        "not verified: `reason` and `hosts` say why. `needs_new_kit` is true if a host "
         "has backups in a format that the kit restores only with cx.",
     .options = options,
     .options_size = sizeof(struct check_options),

@@ -19,7 +19,7 @@ enum { NOTE_MAX = 64 * 1024, MAX_AGE_SECONDS = 26 * 3600 };
 struct status_options {
     backup_place place;
     const char *max_age;
-    bool all_names;
+    bool all_names, no_services;
 };
 
 static const cx_option options[] = {
@@ -28,8 +28,10 @@ static const cx_option options[] = {
      "the newest backup in every storage location must be younger than this; default: 26h, or 2h "
      "more than the `frequency` of a service"},
     {"all-names", CX_FLAG(struct status_options, all_names), NULL, NULL,
-     "each name in turn; default: the node's own backups, on a terminal also those of this host's "
-     "services; or each name where --repo has none of the node"},
+     "each name in the storage; default: the node and this host's services, or each name where "
+     "--repo has none of the node"},
+    {"no-services", CX_FLAG(struct status_options, no_services), NULL, NULL,
+     "only the node's own backups"},
     {0},
 };
 
@@ -260,7 +262,8 @@ static bool add_results(const struct judging *judging, const struct status_optio
             good &= add_result(judging, repo, names.items[i], NULL, destinations);
         else
             cx_list_add(&left, names.items[i]);
-    backup_remark_other_names(judging->run, repo, &left);
+    if (judging->is_of_host)
+        backup_remark_other_names(judging->run, repo, &left);
     return good;
 }
 
@@ -357,7 +360,7 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL, *findings = NULL;
     CX_AUTO(cx_free) char *note = NULL;
     CX_AUTO(cx_free) char *cache_dir = NULL;
-    struct judging judging = {.run = run, .max_age_ms = -1, .is_of_host = run->table};
+    struct judging judging = {.run = run, .max_age_ms = -1, .is_of_host = !option->no_services};
     json_t *destinations = json_array();
     bool all_good;
 
@@ -396,12 +399,14 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_status = {
     .name = "status",
+    .ids = {.needs_input = true},
     .summary = "show the age of the last backups by storage location, and who is writing now",
     .description =
         "With several names, each has a result in each storage location, the node's first. The age "
         "is that of the data: a copied backup is as old as its original. Exit status 1: a storage "
         "location can't be reached or has no full backup, or its newest backup is too old, lacks "
-        "files, was found damaged, or can't be opened by each of today's recipients. Or `findings` "
+        "files, was found damaged, or can't be opened by each of today's recipients. Or the last "
+        "backup of a service has failed. Or `findings` "
         "has more than `refused`: what backups, the upkeep, verify, drills and kit check have "
         "found on this host, each with the command that ends it.",
     .options = options,

@@ -19,13 +19,15 @@ struct verify_options {
     const char *trusted_key;
     const char *progress;
     bool latest;
-    bool all, all_names;
+    bool all, all_names, no_services;
 };
 
 static const cx_option options[] = {
     {"latest", CX_FLAG(struct verify_options, latest), NULL, NULL, "the newest one (the default)"},
     {"all-names", CX_FLAG(struct verify_options, all_names), NULL, NULL,
-     "the newest of the node and of each service; on a terminal the default, else only the node's"},
+     "the newest of the node and of each service (the default)"},
+    {"no-services", CX_FLAG(struct verify_options, no_services), NULL, NULL,
+     "only the node's own backups"},
     {"all", CX_FLAG(struct verify_options, all), NULL, NULL, "every one"},
     CX_KIT_OPTIONS(struct verify_options, kit),
     {"identity", CX_TEXT(struct verify_options, identity), "FILE", NULL,
@@ -43,7 +45,7 @@ static const cx_option options[] = {
 static bool choose_backups(cx_run *run, const struct verify_options *option, cx_repo *repo,
                            cx_list *ids, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list chosen = {0}, left = {0};
+    CX_AUTO(cx_list_free) cx_list chosen = {0};
 
     if (run->arg_count > 0) {
         if (option->all || option->latest)
@@ -52,9 +54,8 @@ static bool choose_backups(cx_run *run, const struct verify_options *option, cx_
             cx_list_add(ids, run->args[i]);
         return true;
     }
-    if (!backup_choose_ids(repo, option->all, option->all_names || run->table, &chosen, &left, err))
+    if (!backup_choose_ids(repo, option->all, !option->no_services, &chosen, err))
         return false;
-    backup_remark_other_names(run, repo, &left);
     for (size_t i = chosen.count; i-- > 0;)
         cx_list_add(ids, chosen.items[i]);
     return true;
@@ -179,7 +180,7 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
 const cx_command backup_verify = {
     .name = "verify",
     .arguments = "[ID…|-]",
-    .ids = {.kind = "backup", .mode = CX_IDS_ALL},
+    .ids = {.kind = "backup", .mode = CX_IDS_ALL, .needs_input = true},
     .summary = "read backups back and name every object that is damaged or missing",
     .description =
         "Without an identity it checks signatures and digests of everything that is stored, and "

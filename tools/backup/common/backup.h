@@ -85,13 +85,12 @@ CX_MUST_CHECK bool backup_limit(const cx_config *config, const cx_dest_limits *g
 CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place *place,
                                     cx_repo **repo, cx_err *err);
 /* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. With all_names, or where the
- * name is to be found and the node has no backups of its own, the newest of each name. `left` (may be NULL) gets the names of
- * the others. NOT_FOUND: there is none. */
+ * name is to be found and the node has no backups of its own, those of each name. NOT_FOUND: there is none. */
 CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, bool all_names, cx_list *ids,
-                                     cx_list *left, cx_err *err);
+                                     cx_err *err);
 /* Whether a complete backup of the same name stands behind this one. */
 bool backup_has_newer(const cx_stored_backups *stored, size_t at);
-/* For a command that has taken only the node's own backups. */
+/* Names the backups that a command has left out. */
 void backup_remark_other_names(const cx_run *run, const cx_repo *repo, const cx_list *names);
 
 /* ---- keys */

@@ -210,17 +210,14 @@ bool backup_has_newer(const cx_stored_backups *stored, size_t at)
     return false;
 }
 
-bool backup_choose_ids(cx_repo *repo, bool all, bool all_names, cx_list *ids, cx_list *left,
-                       cx_err *err)
+bool backup_choose_ids(cx_repo *repo, bool all, bool all_names, cx_list *ids, cx_err *err)
 {
     CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
     bool every_name;
 
     if (!cx_repo_all_backups(repo, &stored, err))
         return false;
-    every_name = all || all_names ? repo->name == NULL : cx_repo_is_name_open(repo, &stored);
-    if (left != NULL && !every_name && repo->name == NULL)
-        cx_stored_names(&stored, left);
+    every_name = all_names ? repo->name == NULL : cx_repo_is_name_open(repo, &stored);
     for (size_t i = 0; i < stored.count; i++)
         if (stored.items[i].is_complete &&
             (every_name || cx_repo_has_name(repo, &stored.items[i])) &&

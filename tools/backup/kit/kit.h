@@ -64,10 +64,9 @@ CX_MUST_CHECK bool kit_publish(const cx_run *run, const kit_cluster *cluster, co
 CX_MUST_CHECK bool kit_check_identity(const cx_kit_content *kit, cx_err *err);
 /* Tries the kit on the newest backups of each host, and sets "verified", "hosts" and "reason" (null if verified) in the
  * document. While a host has only backups that the kit does not open, it tries again for up to wait_ms. Storage that can't
- * be read is a reason, not a failure. repos: NULL or empty for those that the kit knows. *has_failed is set if a backup does
- * not open or access is denied; NULL for a kit that was just made. */
+ * be read is a reason, not a failure. repos: NULL or empty for those that the kit knows. is_new: the kit was just made. */
 CX_MUST_CHECK bool kit_verify(const cx_run *run, const cx_kit_content *kit, const cx_list *repos,
-                              int64_t wait_ms, json_t *document, bool *has_failed, cx_err *err);
+                              int64_t wait_ms, bool is_new, json_t *document, cx_err *err);
 /* If *path is NULL, sets it to the default file. That needs a terminal, and the file must not exist. */
 CX_MUST_CHECK bool kit_choose_output(const char **path, cx_err *err);
 /* Reads the passphrase of a new kit from a file. Without one (NULL) it asks twice on the terminal. */

@@ -286,8 +286,7 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 {
     const look_options *option = parsed;
     const bool is_named = run->arg_count > 0 || option->source.name != NULL;
-    const bool means_host =
-        !is_named && option->source.path == NULL && (run->table || option->all_names);
+    const bool means_host = !is_named && option->source.path == NULL && !option->no_services;
     CX_AUTO(look_close) look_scope look = {0};
     CX_AUTO(free_side) struct side from = {.look = &look};
     CX_AUTO(free_side) struct side to = {.look = &look};
@@ -296,8 +295,9 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 
     if (run->arg_count > 0 && !cx_check_backup_id(run->args[0], err))
         return cx_hint(err, "for a path, write --path before it; for a time, --at");
-    if (option->all_names && is_named)
-        return cx_fail(err, CX_USAGE, "diff: --all-names does not go with an ID or --name");
+    if ((option->all_names || option->no_services) && is_named)
+        return cx_fail(err, CX_USAGE,
+                       "diff: --all-names and --no-services do not go with an ID or --name");
     if (!look_open(run, option, means_host ? "/" : NULL, &look, err) ||
         !open_sides(&look, &from, &to, err) || !read_side(&from, err) || !read_side(&to, err))
         return false;
@@ -318,7 +318,9 @@ static const cx_option options[] = {
      "only paths that match, or that are in a matching directory; for one text file, a terminal "
      "gets the changed lines"},
     {"all-names", CX_FLAG(look_options, all_names), NULL, NULL,
-     "the whole host: its packages, accounts, units, ports and files; on a terminal the default"},
+     "the whole host: its packages, accounts, units, ports and files (the default)"},
+    {"no-services", CX_FLAG(look_options, no_services), NULL, NULL,
+     "without --path: only the node's own data"},
     {0},
 };
 
@@ -331,8 +333,8 @@ const cx_command backup_diff = {
                "run)",
     .description =
         "--at compares that time with the newest backups, and one ID compares that backup with the "
-        "newest of the same name. With a path, and on a terminal, all backups of the host count as "
-        "one; JSON without a path is about the node's own data. On a terminal, + is added, - is "
+        "newest of the same name. Without an ID or a name, all backups of the host count as "
+        "one. On a terminal, + is added, - is "
         "removed, M has other content or another target, and U has only another owner or mode.",
     .options = options,
     .options_size = sizeof(look_options),

@@ -9,7 +9,7 @@ extern const cx_command backup_ls, backup_dump, backup_diff, backup_find;
 typedef struct look_options {
     cx_source_options source;
     const char *component;
-    bool all_names; /* of ls and diff */
+    bool all_names, no_services; /* of ls and diff */
 } look_options;
 
 typedef struct look_scope {

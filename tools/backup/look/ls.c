@@ -152,24 +152,21 @@ static bool list_content(cx_run *run, const void *parsed, cx_err *err)
     if (run->arg_count > 0 && strchr(run->args[0], '/') != NULL)
         return cx_fail(err, CX_INVALID, "no backup has an id like \"%.40s\"", run->args[0]) ||
                cx_hint(err, "for a path, write --path before it");
-    if (option->all_names && !is_open)
-        return cx_fail(err, CX_USAGE, "ls: --all-names does not go with an ID, --name or --path");
+    if ((option->all_names || option->no_services) && !is_open)
+        return cx_fail(err, CX_USAGE,
+                       "ls: --all-names and --no-services do not go with an ID, --name or --path");
     if (!look_open(run, option, NULL, &listing.look, err) ||
         (is_open && !cx_source_list(source, err)))
         return false;
     cx_stored_names(&source->backups, &names);
-    if (names.count > 0 && (run->table || option->all_names)) {
-        source->names_packs = !run->table;
+    source->names_packs = !run->table;
+    if (names.count > 0 && !option->no_services)
         return list_names(&listing, &names, err);
-    }
     if (!look_choose(&listing.look, run->arg_count > 0 ? run->args[0] : NULL, &listing.view, err)) {
         if (source->lacks_path)
             cx_remark(run, "%s", err->message);
         return source->lacks_path;
     }
-    if (source->places[0].repo->name == NULL)
-        backup_remark_other_names(run, source->repo, &names);
-    source->names_packs = !run->table;
     listing.names_backups = listing.view.used > 1;
     if (!cx_host_view_entries(&listing.view, print_entry, &listing, err))
         return false;
@@ -184,8 +181,8 @@ static const cx_option options[] = {
      "only paths that match, or that are in a matching directory, from all backups of the host; "
      "where several have some, each line has its `id`"},
     {"all-names", CX_FLAG(look_options, all_names), NULL, NULL,
-     "the newest backup of the node and of each service, each line with its `id`; on a terminal "
-     "the default"},
+     "the newest backup of the node and of each service, each line with its `id` (the default)"},
+    {"no-services", CX_FLAG(look_options, no_services), NULL, NULL, "only the node's own backup"},
     {"component", CX_TEXT(look_options, component), "C", NULL, "only this component"},
     {0},
 };

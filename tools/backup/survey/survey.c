@@ -61,8 +61,6 @@ void survey_note_unreachable(struct survey *survey, const char *name, const cx_e
     const json_t *known;
     size_t at;
 
-    if (survey->spec->is_refused != NULL && err->code == CX_PERMISSION)
-        *survey->spec->is_refused = true;
     json_array_foreach (survey->unreachable, at, known)
         if (cx_json_has_text(known, "repo", name))
             return;

@@ -22,7 +22,6 @@ typedef struct backup_survey_spec {
     /* An existing directory for keys, lists and packages. NULL: no file is written. */
     const char *output;
     bool only_newest; /* if the newest backup of a name does not open, no older one is tried */
-    bool *is_refused; /* set if a destination denies access; may be NULL */
 } backup_survey_spec;
 
 /* The document of `cx-backup survey` (share/schemas); new reference. UNAVAILABLE: no destination answers. NOT_FOUND: those that

@@ -107,9 +107,7 @@ backup_pace backup_pace_open(const struct session *like)
 
     if (option->interim)
         return (backup_pace){.turn = TURN_BETWEEN, .lock_fd = -1};
-    /* What a person starts at a terminal does not rest, and is kept as long as an hourly backup. */
-    if (cx_backup_interval_minutes(schedule) == 0 || option->only_upkeep || option->skips_busy ||
-        isatty(STDOUT_FILENO))
+    if (cx_backup_interval_minutes(schedule) == 0 || option->only_upkeep || option->skips_busy)
         return pace;
 
     CX_AUTO(cx_free) char *lock = cx_format("%s/lock-pace-%s", folder, name_timer(option));

@@ -117,7 +117,7 @@ static bool choose_backups(const cx_run *run, const struct copy_options *option,
 {
     for (size_t i = 0; i < run->arg_count; i++)
         cx_list_add(ids, run->args[i]);
-    return ids->count > 0 || backup_choose_ids(from, option->all, false, ids, NULL, err);
+    return ids->count > 0 || backup_choose_ids(from, option->all, option->all, ids, err);
 }
 
 static bool prepare_copy(struct copying *copying, cx_err *err)

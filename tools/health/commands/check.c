@@ -454,7 +454,7 @@ static bool run_all(cx_run *run, const void *parsed, cx_err *err)
 const cx_command health_node = {
     .name = "node",
     .arguments = "[NODE…|-]",
-    .ids = {.kind = "node", .mode = CX_IDS_NODES},
+    .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "load of nodes: CPU, memory, disk, agents, queues",
     .description = DESCRIPTION,
     .options = options,
@@ -464,6 +464,7 @@ const cx_command health_node = {
 
 const cx_command health_cluster = {
     .name = "cluster",
+    .ids = {.needs_input = true},
     .summary = "membership: missing nodes, differing views, partitions",
     .description = DESCRIPTION,
     .options = options,
@@ -474,7 +475,7 @@ const cx_command health_cluster = {
 const cx_command health_agents = {
     .name = "agents",
     .arguments = "[NODE…|-]",
-    .ids = {.kind = "node", .mode = CX_IDS_NODES},
+    .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "agents of nodes: do they respond, how fast, how often do they fail",
     .description = DESCRIPTION,
     .options = options,
@@ -485,7 +486,7 @@ const cx_command health_agents = {
 const cx_command health_certs = {
     .name = "certs",
     .arguments = "[NODE…|-]",
-    .ids = {.kind = "node", .mode = CX_IDS_NODES},
+    .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "how long the nodes' certificates are valid",
     .description = DESCRIPTION,
     .options = options,
@@ -497,7 +498,7 @@ const cx_command health_services = {
     .name = "services",
     .arguments = "[SERVICE|-]",
     .arguments_max = 1,
-    .ids = {.kind = "service"},
+    .ids = {.kind = "service", .needs_input = true},
     .summary = "services of the hosts, by their service files",
     .description = DESCRIPTION,
     .options = options,
@@ -508,7 +509,7 @@ const cx_command health_services = {
 const cx_command health_all = {
     .name = "all",
     .arguments = "[NODE…|-]",
-    .ids = {.kind = "node", .mode = CX_IDS_NODES},
+    .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "all checks, including services, settings, timers and backups",
     .description = "A terminal gets a summary: the problems, each with the command that helps, "
                    "then hosts, services, backups and who is paged. --full or --table shows "

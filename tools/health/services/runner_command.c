@@ -189,7 +189,7 @@ const cx_command health_run_checks = {
     .name = "run-checks",
     .arguments = "[SERVICE|-]",
     .arguments_max = 1,
-    .ids = {.kind = "service"},
+    .ids = {.kind = "service", .needs_input = true},
     .summary = "run the checks of this host's services, each on its own interval",
     .description =
         "The daemon of cx-service-checks.service. Each check runs as the user of its service "

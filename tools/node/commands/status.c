@@ -41,7 +41,7 @@ const cx_command node_status = {
     .name = "status",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
-    .ids = {.kind = "node", .mode = CX_IDS_NODES},
+    .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "what a node is doing: state, agents, messages, system, certificate",
     .description = "With --all, NODE or `-`: {\"nodes\":[…],\"count\":n}; a node that "
                    "can't be reached is listed with its error, and the exit status is 1.",

@@ -259,7 +259,7 @@ void restore_list_left_out_of_host(restore_job *job, json_t *left_out)
     for (size_t i = 0; i < view->unread.count; i++)
         restore_add_lack(left_out, view->unread.items[i],
                          "this backup can't be read, and may have a part of the path",
-                         "sudo caxton backup verify --all-names");
+                         "sudo caxton backup verify");
     if (survey.rest != NULL) {
         add_holes(&survey);
         if (!cx_source_is_below(survey.glob ?: "", "etc") &&

@@ -223,7 +223,7 @@ const cx_command restore_verify = {
     .name = "verify",
     .arguments = "[ID|-]",
     .arguments_max = 1,
-    .ids = {.kind = "backup"},
+    .ids = {.kind = "backup", .needs_input = true},
     .summary = "check that restored data is intact, and list the old data beside it",
     .description =
         "Every database is checked. With --identity or --kit each file is compared with the "

@@ -510,7 +510,7 @@ const cx_command restore_drill = {
     .name = "drill",
     .arguments = "[ID|-]",
     .arguments_max = 1,
-    .ids = {.kind = "backup"},
+    .ids = {.kind = "backup", .needs_input = true},
     .summary = "restore into a scratch directory and start a node on it, to see that it works",
     .description =
         "It reads only the first storage location. Of many files it restores a share, another one "
