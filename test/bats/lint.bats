@@ -101,9 +101,10 @@ END
     assert_output 'a.json: the key "a" appears twice in one object'
 }
 
-@test "check-guards: a raw runuser, psql or flock in a script is named, but not in a comment" {
+@test "check-guards: a raw runuser, psql or flock, or a new choice by the form of the output, is named, but not in a comment" {
     local line
-    for line in 'runuser -u postgres -- id' 'rows=$(psql -c "SELECT 1")' 'exec 6</etc && /usr/bin/flock 6'; do
+    for line in 'runuser -u postgres -- id' 'rows=$(psql -c "SELECT 1")' 'exec 6</etc && /usr/bin/flock 6' \
+        'bool takes_all = run->table;' 'is_for_people || names=()'; do
         printf '%s\n' "# Not $line" "$line" >"$BATS_TEST_TMPDIR/script"
         run -1 "$CX_ROOT/scripts/check-guards" "$BATS_TEST_TMPDIR/script"
         assert_line --index 0 "$BATS_TEST_TMPDIR/script:2:$line"
