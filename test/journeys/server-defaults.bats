@@ -20,7 +20,8 @@ setup_file() {
         ln -s ../shop.service default.target.wants
         sudo install -D /dev/null /var/lib/systemd/linger/ops; sudo systemctl start user@1000'
     wait_until 60 ask_port 10.0.0.1 8000
-    set_up_unasked --close-ports
+    make_cluster() { :; } # setup makes a lone node, with closed ports of its own
+    set_up_unasked
     as_user node-1 'cat recovery-kit.age' >"$BATS_FILE_TMPDIR/kit"
     take_new_host
 }
