@@ -30,7 +30,7 @@ list_storage() {
     back_up old/node-1
     first=$(bare cx-backup list "${kit[@]}" --name shop-1 | jq -r '.backups[-1].id')
     lose old/node-1
-    recover_on new/node-1 21 &>recovered
+    recover_on new/node-1 21 --yes &>recovered
     echo newer >"$rows"
     back_up new/node-1
     wait_until 20 on new/node-1 cx-backup records --quiet

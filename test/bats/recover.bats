@@ -40,7 +40,7 @@ revoke_eve() {
     make_kit
     back_up old/node-1
     lose old/node-1
-    run -0 --separate-stderr recover_on new/node-1 21
+    run -0 --separate-stderr recover_on new/node-1 21 --yes
     assert_result '[.lost, .node_id, .changed, .missing, .next]' '["cluster","node-1",true,[],[]]'
     assert_result '.owner_certificate | endswith("/.config/caxton")' true
     assert_result .open_ports '[]' # all are on loopback
@@ -69,7 +69,7 @@ revoke_eve() {
     back_up old/node-1
     lose old/node-1
 
-    run -0 --separate-stderr recover_on new/node-1 21
+    run -0 --separate-stderr recover_on new/node-1 21 --yes
     assert_result '[[.revoked_owners[].name], ([.other_owners[].name] | sort), (.old_disk | contains("erased"))]' \
         "$(jq -nc --arg me "$(id -un)" '[["ada"], (["eve", $me] | sort), true]')"
     command=$(jq -r '.other_owners[] | select(.name == "eve").command' <<<"${lines[-1]}")
@@ -200,7 +200,7 @@ ask_roamer() {
     back_up old/node-1
     lose old/node-1
 
-    run -0 --separate-stderr recover_on new/node-1 21 --at "$minute"
+    run -0 --separate-stderr recover_on new/node-1 21 --at "$minute" --yes
     assert_whole new/node-1 1
 
     echo changed >srv/shop-1/rows
@@ -338,7 +338,7 @@ ask_roamer() {
     before=$(on old/node-1 cx-lock run job -- sh -c 'echo $CX_LOCK_FENCE')
     lose old/node-{1,2,3}
 
-    run -0 --separate-stderr recover_on new/node-1 21 --repo "$PWD/storage"
+    run -0 --separate-stderr recover_on new/node-1 21 --repo "$PWD/storage" --yes
     assert_result '.next[0] | contains(" --repo ")' true
     assert_result '[.lost, .node_id, .missing, [.next[] | split(" ")[-1]]]' '["cluster","node-1",[],["node-2","node-3"]]'
     assert_whole new/node-1 1
@@ -394,7 +394,7 @@ ask_roamer() {
     assert_refusal 77 "does not open the newest backups of node-1: .* not encrypted for this kit"
 
     rm -r storage/*/node-1/v2/backups/"$id"
-    run -1 --separate-stderr recover_on new/node-1 21
+    run -1 --separate-stderr recover_on new/node-1 21 --yes
     assert_result '[.missing[].what]' '["backup shop-1"]'
     run -73 recover_on new/node-1 21 --at 2001-01-01
     run -0 --separate-stderr recover_on new/node-1 21 --identity other/identity.txt
@@ -433,7 +433,7 @@ ask_roamer() {
     lose old/node-1
     assert_refusal 77 "would pass over newer backups of node-1" --yes
     grep -oP 'with the line \K\S+' <<<"$stderr" >living.pub
-    run -0 --separate-stderr recover_on new/node-1 21 --node-id node-1 --trusted-key living.pub
+    run -0 --separate-stderr recover_on new/node-1 21 --node-id node-1 --trusted-key living.pub --yes
     assert_equal "$(<srv/shop-1/rows)" wednesday
 }
 
@@ -478,7 +478,7 @@ ask_roamer() {
     repo=storage identity=kit/identity.txt damage_object_of old/node-1/certs/lost
     repo=second identity=kit/identity.txt damage_object_of old/node-1/certs/lost
     lose old/node-1
-    run -1 --separate-stderr recover_on new/node-1 21
+    run -1 --separate-stderr recover_on new/node-1 21 --yes
     assert_result '[.missing[] | .what, (.reason | contains("certs/lost"))]' '["configuration",true]'
     diff -r expected srv/shop-1
 }
@@ -559,7 +559,7 @@ kill_at() {
     local words
     recover_words new/node-1 21
     : >recovery.log
-    start_daemon recovery "${words[@]}"
+    start_daemon recovery "${words[@]}" --yes
     until grep -q "\"step\":\"$1\"" recovery.log; do
         is_running "$daemon_pid" || grep -q "\"step\":\"$1\"" recovery.log || fail "$1 was not reached: $(<recovery.log)" || return
         nap_ms 10
