@@ -48,5 +48,6 @@ add_owners() {
     others=$(judge_owners '{other_owners: list_others($node; $state[0].lost_owners // [])}' \
         --slurpfile state "${recovering:-$CX_CONFIG.recovered}" </dev/null 2>/dev/null) || others='{}'
     jq -c -L "$lib/recover" --argjson others "$others" --slurpfile state "${recovering:-$CX_CONFIG.recovered}" \
-        'include "owners"; . + $others + {revoked_owners: ($state[0].lost_owners // [] | list_revoked), old_disk: (.lost | describe_old_disk)}'
+        'include "owners"; . + $others + {revoked_owners: ($state[0].lost_owners // [] | list_revoked),
+            old_disk: (if $state[0].code then "host" else .lost end | describe_old_disk)}'
 }
