@@ -27,9 +27,14 @@ need_ca_key() {
         "run this on the host of the CA, or name its directory: --ca-dir. If that host is lost: caxton recover --help"
 }
 
-# start_ca_server: runs `cx-ca serve` at --listen, by default port 8443 of this host's node, until stop_ca_server.
+# start_ca_server: runs `cx-ca serve` at --listen, by default port 8443 of this host's node, until stop_ca_server. Without
+# options, the cluster's own server is used if it answers: a host that joins keeps this address.
 start_ca_server() {
     local listen=${option[listen]} address
+    if [[ -z $listen${option[ca_dir]-} ]]; then
+        ca_url=$(cx-config get ca_url --raw)
+        [[ -z $ca_url ]] || ! cx-ca crl --url "$ca_url" --output "$scratch/served.pem" --timeout 3s --dry-run &>/dev/null || return 0
+    fi
     if [[ -z $listen ]]; then
         address=$(address_of "$(local_node)")
         [[ $address != *:* ]] || address="[$address]"

@@ -99,10 +99,21 @@ describe_host() {
     openssl x509 -in "$certificate" -noout -checkend $((80 * 86400))
 }
 
+@test "lone: add-node gives a third host the CA's port, too" {
+    new_machines node-6
+    put_off_timers node-6
+    on node-2 sh -c 'ssh-keygen -q -t ed25519 -N "" -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub' |
+        on node-6 sh -c 'install -D -m 600 /dev/stdin /root/.ssh/authorized_keys; systemctl start ssh'
+    on node-2 sh -c 'ssh-keyscan 10.0.0.6 >/root/.ssh/known_hosts'
+
+    as_user node-2 'sudo caxton add-node node-6 --host 10.0.0.6' >&2
+
+    on node-6 grep -x 'ca_url: https://10.0.0.2:7949' /etc/caxton/config.yaml
+}
+
 @test "lone: after bootstrap, --yes closes the ports as Enter does, unless --hosts has invited somebody" {
     local name
-    power_off node-2
-    power_off node-3
+    for name in node-{2,3,6}; do power_off "$name"; done
     new_machines node-{4,5}
     as_user node-4 'sudo caxton bootstrap' >&2
     as_user node-5 'sudo caxton bootstrap --hosts 2' >&2
