@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the play does to the backups of a local cluster that `caxton setup` or a person has changed.
+# What the play does to the settings of a local cluster that `caxton setup` or a person has changed.
 
 load common
 
@@ -19,6 +19,7 @@ setup() {
     unset SUDO_USER
     cd "$BATS_TEST_TMPDIR" || return
     mkdir -p empty settings/{services,policies,secrets}
+    rm -f "${CX_CONFIG%/*}/ansible-settings"
     cx-config apply empty --allow-empty --force >.emptied
     echo 'backup: {paths: [/srv/files]}' >settings/services/files.yaml
     echo "backup: {destinations: [{type: local, path: $PWD/first}]}" >settings/policies/backup.yaml
@@ -28,7 +29,7 @@ setup() {
 
 # play [OPTION…]: runs the role's script as the play does.
 play() {
-    tar -cz -C settings . | base64 | "$CX_ROOT/share/ansible/roles/cx_settings/files/apply-settings" "${name-settings}" "${destinations:-[]}" as-it-is "" "$@"
+    tar -cz -C settings . | base64 | "$CX_ROOT/share/ansible/roles/cx_settings/files/apply-settings" "${name-settings}" "${destinations:-[]}" "${rest-}" "${every-}" "$@"
 }
 
 newest_version() {
@@ -41,26 +42,44 @@ assert_stops() {
     before=$(newest_version)
     HOME=$PWD run -73 play --dry-run
     run -73 play
-    assert_output --regexp "cx_end_backups=$1\$"
+    assert_output --regexp "cx_overwrite=$1\$"
     assert_equal "$(newest_version)" "$before"
 }
 
-@test "ansible: the play keeps the backups that others have added, until it has taken them over or is told to end them" {
-    caxton edit services/rest-of-host --from - <<<'backup: {rest_of_host: true}'
+@test "ansible: the play keeps what others have added, changed or removed, and applies its own changes beside that" {
+    echo 'checks: {port: {tcp: "127.0.0.1:1"}}' >settings/services/page.yaml
+    echo old >settings/services/page.yaml~
+    rest=true play
+    cx-config pull pulled
+    rm pulled/services/{page,rest-of-host}.yaml
+    echo 'backup: {paths: [/srv/files, /srv/more]}' >pulled/services/files.yaml
+    echo 'checks: {site: {http: "http://127.0.0.1:1/"}}' >pulled/services/websites.yaml
+    echo 'alerts: {heartbeat: {url_file: secrets/beat}}' >pulled/policies/alerts.yaml
+    echo http://127.0.0.1:1/ >pulled/secrets/beat
+    cx-config apply pulled --message "caxton setup"
+    echo 'backup: {paths: [/srv/new]}' >settings/services/new.yaml
+    echo older >settings/services/page.yaml~
+
+    rest=true run -0 --separate-stderr play
+
+    assert_json '[.changes[] | .change, .path]' '["added","services/new.yaml"]'
+    assert_json '.remark | endswith("cx_overwrite=services/files.yaml,services/page.yaml")' true
+    name="" rest=true run -0 --separate-stderr play
+    assert_json .changed false
+    run -0 --separate-stderr play --overwrite=services/page.yaml,services/websites.yaml
+    assert_json '[.changes[] | .change, .path]' '["added","services/page.yaml","removed","services/websites.yaml"]'
+}
+
+@test "ansible: the play stops at a file that both have changed, until it has taken that over" {
     caxton edit services/db --from - <<<'backup: {streams: {all.sql: {save: [/bin/date]}}}'
     caxton edit services/files --from - <<<'backup: {paths: [/srv/files, /srv/more]}'
-    caxton edit services/page --from - <<<'checks: {port: {tcp: "127.0.0.1:1"}}'
-    assert_stops services/db.yaml,services/files.yaml,services/rest-of-host.yaml
+    echo 'backup: {paths: [/srv/db]}' >settings/services/db.yaml
+    rm settings/services/files.yaml
+    assert_stops services/db.yaml,services/files.yaml
     assert_output --partial "caxton config pull settings"
 
-    echo 'backup: {paths: [/srv]}' >settings/services/files.yaml
-    echo 'backup: {rest_of_host: true}' >settings/services/rest-of-host.yaml
-    run -0 --separate-stderr play --end-backups=services/db.yaml
-    assert_json '[.changes[] | select(.change == "removed").path]' '["services/db.yaml","services/page.yaml"]'
-
     # This run changes nothing, and so leaves no version in the history.
-    caxton edit services/db --from - <<<'backup: {paths: [/srv/db]}'
-    cx-config pull settings
+    cx-config pull settings --force
     run -0 --separate-stderr play
     assert_json .changed false
     rm settings/services/db.yaml
@@ -78,35 +97,33 @@ assert_stops() {
     grep -F "$recipient" "$(cx-config get data_dir --raw)-settings/current/version.json"
 }
 
-@test "ansible: the play keeps a storage that setup has chosen, and setup names the way on" {
-    cat >remote <<'END'
-#!/bin/sh
-shift 2
-[ "$2" = unsaved ] || exec "$@"
-echo '{"unsaved": [], "unsafe": [], "problems": [], "unfinished": [], "undescribed": [], "described": []}'
-END
-    chmod +x remote
-    CX_REMOTE=$PWD/remote run -0 caxton setup --yes --dry-run </dev/null
-    assert_output --partial "caxton config pull settings"
-
+@test "ansible: the play keeps a storage and a frequency that setup has chosen" {
     cx-config pull pulled
     echo "backup: {destinations: [{type: local, path: $PWD/second}]}" >pulled/policies/backup.yaml
     echo "$PWD/first" >pulled/secrets/earlier-storage
     cx-config apply pulled --message "caxton setup"
-    assert_stops policies/backup.yaml,secrets/earlier-storage
+    run -0 --separate-stderr play
+    assert_json .changed false
+
+    name="" every=5m run -0 --separate-stderr play
+    assert_json '[.changes[].path]' '["policies/backup.yaml"]'
     name="" destinations='["/backup/third"]' assert_stops policies/backup.yaml
+    caxton edit backup --merge - <<<'backup: {schedule: {incremental_backup: {frequency: 15m}}}'
+    name="" every=5m run -0 --separate-stderr play
+    assert_json .changed false
 }
 
 # bats test_tags=long
 @test "ansible: the playbook stops before its first role" {
     need ansible-playbook
-    caxton edit services/rest-of-host --from - <<<'backup: {rest_of_host: true}'
+    caxton edit services/db --from - <<<'backup: {paths: [/srv/db]}'
+    echo 'backup: {paths: [/srv/other]}' >settings/services/db.yaml
     printf '%s\n' '[cx]' "node-1 ansible_connection=local ansible_python_interpreter=/usr/bin/python3 cx_config=$CX_CONFIG" >inventory
 
     # --check keeps a play that does not stop away from this machine.
     run -2 env PYTHONDONTWRITEBYTECODE=1 timeout 300 ansible-playbook -i inventory "$CX_ROOT/share/ansible/site.yml" --check \
         -e 'cx_settings=settings cx_become=false' </dev/null
 
-    assert_output --partial cx_end_backups=services/rest-of-host.yaml
+    assert_output --partial cx_overwrite=services/db.yaml
     refute_output --partial 'TASK [cx_install'
 }

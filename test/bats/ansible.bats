@@ -6,10 +6,10 @@ load common
 roles=$CX_ROOT/share/ansible/roles
 
 # plan HOSTS [NAMED]: HOSTS is a jq object of the inventory's hosts, each `ca`, `node(ID)`, `blank` or null for one that does not answer.
-# The cluster has the nodes a, b, c and by-hand; earlier runs have listed the first three.
+# The cluster has the nodes a, b, c and by-hand.
 plan() {
-    jq -n 'def blank: {is_node: false, has_ca: false, authorities: [], listed: [], node_id: "", cluster: "", ca_url: "", advertise_addr: "", config: ""};
-        def node($id): blank + {is_node: true, authorities: ["one"], listed: ["a", "b", "c"], node_id: $id, cluster: "prod"};
+    jq -n 'def blank: {is_node: false, has_ca: false, authorities: [], node_id: "", cluster: "", ca_url: "", advertise_addr: "", config: ""};
+        def node($id): blank + {is_node: true, authorities: ["one"], node_id: $id, cluster: "prod"};
         def ca: node("a") + {has_ca: true, members: {a: "alive", b: "alive", c: "alive", "by-hand": "alive"}};'"$1" |
         PYTHONPATH=$roles/cx_common/filter_plugins /usr/bin/python3 -B -c 'import cx_plan, json, sys
 hosts = json.load(sys.stdin)
@@ -17,27 +17,21 @@ hostvars = {name: {"cx_host": host} if host else {} for name, host in hosts.item
 print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[0], cluster="prod", named=sys.argv[1], is_limited=False)))' "${2-}"
 }
 
-@test "ansible: a living node that the inventory lacks stays, unless it is named" {
+@test "ansible: a node that the inventory lacks stays, alive or dead, unless it is named" {
     local state
-    for state in alive suspect; do
+    for state in alive suspect failed; do
         run -0 plan '{b: node("b"), a: (ca | .members.c = "'$state'")}'
-        assert_json '[.remove, .listed, .size, any(.remarks[]; endswith("-e cx_remove=c"))]' '[[],["a","b","c"],4,true]'
+        assert_json '[.remove, .size, any(.remarks[]; endswith("-e cx_remove=c"))]' '[[],4,true]'
     done
     run -0 plan '{b: node("b"), a: ca}' c
-    assert_json '[.remove, .listed]' '[["c"],["a","b"]]'
-}
-
-@test "ansible: a deleted line removes a dead node; a renamed host, a silent one and one that joined by hand are no reason" {
-    run -0 plan '{b: node("b"), a: (ca | .members.c = "failed")}'
-    assert_json '[.ca_host, .remove, .listed]' '["a",["c"],["a","b"]]'
-    run -0 plan '{x: ca, y: node("b"), z: node("c")}'
-    assert_json '[.remove, .join, .node_ids.z]' '[[],[],"c"]'
-    run -0 plan '{a: (ca | .members.c = "failed"), b: node("b"), z: null}'
-    assert_json '[.remove, .listed]' '[[],["a","b","c"]]'
-    run -0 plan '{a: ca, b: node("b"), c: node("c"), used: (blank + {listed: ["by-hand"]})}'
-    assert_json '[.remove, .join]' '[[],["used"]]'
+    assert_json '[.ca_host, .remove, .size]' '["a",["c"],3]'
     run -0 plan '{a: ca}' b,c,by-hand
     assert_json .remove '["b","by-hand","c"]'
+}
+
+@test "ansible: a host that is renamed in the inventory stays its node" {
+    run -0 plan '{x: ca, y: node("b"), z: node("c"), new: blank}'
+    assert_json '[.remove, .join, .node_ids.z]' '[[],["new"],"c"]'
 }
 
 @test "ansible: a role warns of each variable that it ignores, and of no other" {
@@ -55,7 +49,7 @@ print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[
 
 @test "ansible: an inventory that does not fit the cluster stops the play" {
     local hosts
-    for hosts in '{a: ca}' '{new: blank, b: node("b")}' '{new: blank, a: null}' '{a: ca, b: node("b"), c: node("b")}' \
+    for hosts in '{new: blank, b: node("b")}' '{new: blank, a: null}' '{a: ca, b: node("b"), c: node("b")}' \
         '{a: ca, b: node("b"), c: blank}' '{a: ca, b: node("b"), x: (ca + {node_id: "x"})}' '{a: (ca + {cluster: "test"}), b: node("b")}' \
         '{a: ca, b: node("b"), x: (node("x") + {authorities: ["two"]})}'; do
         run -0 plan "$hosts"

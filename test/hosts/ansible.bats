@@ -9,6 +9,7 @@ setup_file() {
     need ansible-playbook
     export PLACE=$BATS_FILE_TMPDIR/hosts NETWORK=$CX_NETWORK
     mkdir -p "$PLACE"
+    install -m 600 /dev/stdin "$PLACE/passphrase" <<<'correct horse'
     # The example as it is, with other addresses, and daemons that are started without systemd.
     cp -R "$CX_ROOT/share/ansible" "$BATS_FILE_TMPDIR/ansible"
     sed -i "s/cx_address: 10\.0\.0\./cx_address: $NETWORK./" "$BATS_FILE_TMPDIR/ansible/inventory.yml"
@@ -21,10 +22,19 @@ cx_services: none
 cx_node_gossip_profile: local
 cx_start_command: "setsid caxton server start --config {{ cx_config }} >>{{ cx_root }}/log 2>&1 </dev/null & echo \$! >{{ cx_root }}.pid"
 cx_ca_start_command: "setsid cx-ca serve --config {{ cx_config }} --ca-dir {{ cx_ca_dir }} --listen {{ cx_address }}:{{ cx_ca_port }} >>{{ cx_root }}/ca-log 2>&1 </dev/null & echo \$! >{{ cx_root }}.ca.pid"
-cx_backup_destinations: ["$PLACE/backups"]
+cx_backup_destinations: [{type: local, path: "$PLACE/backups", off_host: true}]
+cx_kit_passphrase_file: "$PLACE/passphrase"
 cx_maintenance_kind: cron
 cx_maintenance_output: "{{ cx_root }}/etc"
 END_OF_VARS
+    # The servers of this machine are not the test's, so the search for services leaves them out.
+    export CX_REMOTE=$PLACE/remote
+    install /dev/stdin "$CX_REMOTE" <<'END'
+#!/bin/bash
+export CX_CONFIG=$PLACE/$1/etc/caxton/config.yaml
+[[ $4 != unsaved ]] || exec cx-backup unsaved --json
+exec "${@:3}"
+END
 }
 
 # Each daemon is the leader of a session.

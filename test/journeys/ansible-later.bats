@@ -18,6 +18,7 @@ setup_file() {
     git -C "$CX_ROOT" -c tar.umask=022 archive --prefix=old/ "$commit:share/ansible" | tar -x -C "$CONTROLLER"
     CX_ANSIBLE_BIN="" control 'cd ../old; ANSIBLE_PIPELINING=1 ansible-playbook -i inventory.yml site.yml -e cx_follow_settings=false' >&2
     share_backup_key
+    choose_variables
 }
 
 # share_backup_key: as the roles of 0.2.0 have left the hosts. Each has a policy of its own, and only the CA's host has the identity.
@@ -27,7 +28,7 @@ share_backup_key() {
     for name in node-{1,2,3}; do
         on "$name" install -d -o caxton -g caxton /backup/caxton
         install -m 644 "$MACHINES/node-1/etc/caxton/backup-keys/recipients.txt" "$MACHINES/$name/etc/caxton/backup"
-        on "$name" install -m 644 /dev/stdin /etc/caxton/policies/backup.yaml <<<'backup: {destinations: [{type: local, path: /backup/caxton}]}'
+        on "$name" install -m 644 /dev/stdin /etc/caxton/policies/backup.yaml <<<'backup: {destinations: [{type: local, path: /backup/caxton, off_host: true}]}'
     done
 }
 
@@ -96,15 +97,15 @@ value_on() { # NAME KEY
     assert_unchanged 1
     play
     assert_success
-    assert_output --partial "it is alive. To remove it: -e cx_remove=node-3"
+    assert_output --partial "stays in the cluster. To remove it: -e cx_remove=node-3"
     list 2 3
     play
     assert_failure
     assert_output --partial move-ca
     list 1
     play
-    assert_failure
-    assert_output --partial cx_remove=node-2,node-3
+    assert_success
+    assert_output --partial "node-2 is not in the inventory, and stays"
     echo '    other-name: {ansible_host: 10.0.0.3, ansible_port: 1}' >>"$CLUSTER/inventory.yml"
     play
     assert_failure 4
@@ -140,7 +141,7 @@ value_on() { # NAME KEY
     on node-2 ip address add 10.0.0.22/24 dev eth0
     sed -i '/node-2/s/}/, cx_address: 10.0.0.22, cx_tags: [role=web]}/' "$CLUSTER/inventory.yml"
 
-    play -e cx_node_gossip_profile=wan -e '{"cx_backup_destinations": ["/srv/elsewhere"]}'
+    play -e cx_node_gossip_profile=wan -e '{"cx_backup_destinations": [{"type": "local", "path": "/srv/elsewhere", "off_host": true}]}'
 
     assert_success
     assert_equal "$(value_on node-1 gossip_profile)" wan
@@ -171,12 +172,12 @@ is_dead() { # HOST NODE
     on "$1" cx-gossip members --json | jq -e --arg node "$2" 'any(.members[]; .node_id == $node and .status == "failed")'
 }
 
-@test "ansible: a dead host is removed when its line is deleted" {
+@test "ansible: a dead host is removed when cx_remove names it" {
     power_off node-2
     wait_until 120 is_dead node-3 node-2
     list 1 3
 
-    play
+    play -e cx_remove=node-2
 
     assert_success
     wait_until 60 has_members node-3 "node-1 node-3"

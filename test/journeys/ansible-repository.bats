@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The role cx_install with an apt repository, on an empty host.
+# shellcheck disable=SC2154 # a variable of ansible.bash
 # bats file_tags=long
 
 load ansible
@@ -18,6 +19,7 @@ setup_file() {
     wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/8080'
     cp "$site/cx.asc" "$CLUSTER"
     echo 'cx: {hosts: {node-1: {ansible_host: 10.0.0.1}}, vars: {cx_install_repository: "http://10.0.0.254:8080"}}' >"$CLUSTER/inventory.yml"
+    choose_variables "$volume"
 }
 
 status_names() { [[ $(on node-1 caxton status --json || true) == *"$1"* ]]; }

@@ -21,6 +21,22 @@ begin_controller() {
         'StrictHostKeyChecking accept-new' >>"$CONTROLLER/ssh"
 }
 
+# choose_variables YAML…: for all hosts, beside a passphrase for the kit. Backups leave the rest of the hosts out, which is quicker.
+choose_variables() {
+    echo 'correct horse' >"$CONTROLLER/kit-passphrase"
+    printf '%s\n' 'cx_kit_passphrase_file: ~/kit-passphrase' 'cx_backup_rest_of_host: false' "$@" >"$CLUSTER/group_vars/all.yml"
+}
+
+volume='cx_backup_destinations: [{type: local, path: /backup/caxton, off_host: true}]'
+
+# write_settings [SED]: types the second block of the page, with the account `backups` of node-9 as the storage.
+write_settings() {
+    ssh-keygen -q -t ed25519 -N '' -f "$CONTROLLER/backup-key"
+    on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys <"$CONTROLLER/backup-key.pub"
+    control "$(block "$page" "The first run" 2 | sed "s,https://ntfy.sh,$HOOK,; s/backup.example.org/10.0.0.9/
+        s|ssh-ed25519 AAAA…|$(cut -d ' ' -f 1,2 "$MACHINES/node-9/etc/ssh/ssh_host_ed25519_key.pub")|; ${1-}")"
+}
+
 start_sshd() { # NAME…
     local name
     for name; do

@@ -15,7 +15,9 @@ setup_file() {
     for name in node-{1,2,3,4}; do
         install -D -m 644 /dev/stdin "$MACHINES/$name/srv/files/note" <<<"of $name"
     done
-    control "$(block "$page" "The first run" 2 | sed "s,https://ntfy.sh,$HOOK,")"
+    new_machines --empty node-9
+    on node-9 bash -ec 'useradd --create-home --password "*" backups && systemctl start ssh'
+    write_settings
 }
 
 has_come() {
@@ -38,7 +40,7 @@ has_come() {
     assert_success
     refute_output --regexp 'cxj1\.|your-secret-topic'
     refute_output --regexp " changed=0 |stays in the cluster"
-    assert_output --partial "/backup/caxton are not off the host"
+    refute_output --partial "$(<"$CONTROLLER/kit-passphrase")"
     assert_output --partial "added services/files.yaml"
     has_members node-3 "web-1 web-2 web-3"
     for name in node-{1,2,3}; do
@@ -54,17 +56,6 @@ has_come() {
     assert_unchanged 3
 }
 
-@test "ansible: the play leaves the kit valid" {
-    as_user node-1 'echo "a long passphrase of the team" >passphrase; chmod 600 passphrase'
-    follow node-1 "$page" "The recovery kit" 1 's/$/ --output recovery-kit.age --passphrase-file passphrase/' >&2
-
-    play
-
-    assert_success
-    on node-1 caxton backup create --all-names >&2
-    as_user node-1 'sudo caxton backup kit check recovery-kit.age --passphrase-file passphrase' >&2
-}
-
 @test "ansible: one host is added and one removed by editing the inventory" {
     run control "$(block "$page" "Add and remove hosts")"
 
@@ -72,6 +63,8 @@ has_come() {
     wait_until 30 has_members node-4 "web-1 web-2 web-4"
     run -3 on node-3 systemctl is-active cx-node
     on node-1 cx-ca list --json | jq -e 'all(.certificates[]; .name != "web-3")'
+    as_user node-4 'cat >recovery-kit.age' <"$CLUSTER/recovery-kit.age"
+    as_user node-4 'sudo caxton backup kit check recovery-kit.age --passphrase-file -' <"$CONTROLLER/kit-passphrase" >&2
 }
 
 @test "ansible: a real alert arrives, and the new host's backup restores" {

@@ -244,7 +244,7 @@ setup_file() {
     for name in node-{1,2}; do as_user "$name" 'sudo caxton backup now' >&2; done # the play's drill asks for the files of the later guides
     begin_controller
     start_sshd node-{1,2,3}
-    control "$(block doc/ansible.md "The first run" 2 | sed 's/web-/node-/; /rest_of_host/d; /^END/q')"
+    control "$(block doc/ansible.md "The first run" 2 | sed 's/web-/node-/; /passphrase/d; /^END/q')"
     as_user node-1 'caxton config pull settings >&2; tar -c settings' | tar -x --no-same-owner -C "$CLUSTER"
     play
     assert_success

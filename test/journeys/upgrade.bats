@@ -345,6 +345,7 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     start_sshd node-6
     use_repository node-6 >&2
     echo 'cx: {hosts: {node-6: {ansible_host: 10.0.0.6}}}' >"$CLUSTER/inventory.yml"
+    choose_variables "$volume"
 
     play -e "{cx_upgrade_to: $NEW, cx_upgrade_options: [--canary-duration=1s, --timeout=10m]}"
 

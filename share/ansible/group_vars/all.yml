@@ -4,6 +4,6 @@
 # cx_install_package: cx_VERSION_amd64.deb
 # cx_install_repository: URL
 # cx_settings: settings
-# cx_backup_rest_of_host: true
+# cx_kit_passphrase_file: ~/passphrase
 # cx_backup_destinations:
-#   - {type: local, path: /mnt/nfs/backups}
+#   - {type: local, path: /mnt/nfs/backups, off_host: true}

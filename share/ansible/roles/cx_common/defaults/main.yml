@@ -9,7 +9,7 @@
 # false: the host stays out of the cluster's settings, and takes no signed steps.
 cx_follow_settings: true
 cx_node_token_ttl: 15m
-# Nodes to remove although they are alive, or the play has doubts: a list, or names with commas.
+# Nodes to remove, whose lines the inventory no longer has: a list, or names with commas.
 cx_remove: []
 # The host that creates a new cluster. Later the roles find the CA wherever it is.
 cx_ca_host: "{{ groups['cx_ca'] | default([]) | first | default(groups['cx'] | first) }}"

@@ -1,6 +1,6 @@
 """Compares the inventory with what cx_look has seen, and decides where the CA is, who joins and who is removed.
 
-Pure. In doubt it makes no cluster and removes no node.
+Pure. In doubt it makes no cluster. An inventory may be out of date, so it removes only the nodes that are named.
 """
 
 import re
@@ -89,27 +89,6 @@ def find_ca_address(ca: Host, ca_host: str, wanted: str) -> str:
     return wanted or present
 
 
-def choose_removals(missing: set[str], listed_before: set[str], named: set[str], living: set[str], doubt: str) -> tuple[list[str], list[str]]:
-    """Returns the nodes to remove, and a remark for each other node that the inventory lacks.
-
-    An inventory may lack a host by mistake, so a living node is removed only when it is named.
-    """
-    deleted = sorted((missing & listed_before) - named)
-    if len(deleted) > 1 and not doubt:
-        raise Misfit(
-            f"the inventory lacks the nodes {', '.join(deleted)}: is it the right one? "
-            f"To remove more than one node in a run, add -e cx_remove={','.join(sorted(missing & (listed_before | named)))}"
-        )
-    remove = (missing & named) | (set() if doubt else set(deleted) - living)
-    reasons = {node: doubt or "it is alive" for node in deleted}
-    remarks = [
-        f"{node} is not in the inventory, and stays in the cluster: {reasons.get(node, 'no earlier run has listed it')}. "
-        f"To remove it: -e cx_remove={node}"
-        for node in sorted(missing - remove)
-    ]
-    return sorted(remove), remarks
-
-
 def make_plan(
     hostvars: Mapping[str, Host], names: list[str], others: list[Host], first_host: str, cluster: str, named: Any, is_limited: bool
 ) -> dict[str, Any]:
@@ -125,18 +104,8 @@ def make_plan(
 
     # A removal that was interrupted has left a certificate, but perhaps no member.
     known = {*(ca.get("members") or {}), *ca.get("certified", [])}
-    missing = known - {*names, *node_ids.values()}
-    joining = find_joining(seen, ca_host, node_ids)
-    # A host that joins may bring an old list, or that of another cluster.
-    listed_before = {node for name, host in seen.items() if name not in joining for node in host["listed"]}
-    unseen = [name for name in names if name not in seen]
-    doubt = ""
-    if unseen:
-        doubt = f"{', '.join(unseen)} did not answer, and may be that node under another name"
-    elif not ca.get("members"):
-        doubt = f"the node of {ca_host} was not running"
-    living = {node for node, status in (ca.get("members") or {}).items() if status not in ("failed", "left")}
-    remove, remarks = ([], []) if is_limited else choose_removals(missing, listed_before, named, living, doubt)
+    missing = set() if is_limited else known - {*names, *node_ids.values()}
+    remove = missing & named
     return {
         "error": "",
         "ca_host": ca_host,
@@ -149,12 +118,12 @@ def make_plan(
         "has_cluster": ca["is_node"],
         "all_run": all(host.get("is_running") for host in seen.values() if host["is_node"]),
         "node_ids": node_ids,
-        "join": joining,
-        "remove": remove,
-        "remarks": remarks,
-        "size": len({*node_ids.values(), *(ca.get("members") or {})} - set(remove)),
-        # A host that was not seen may be a node of any name, so its name in the inventory is not noted.
-        "listed": sorted({node_ids[name] for name in seen} | (listed_before & known) - set(remove)),
+        "join": find_joining(seen, ca_host, node_ids),
+        "remove": sorted(remove),
+        "remarks": [
+            f"{node} is not in the inventory, and stays in the cluster. To remove it: -e cx_remove={node}" for node in sorted(missing - remove)
+        ],
+        "size": len({*node_ids.values(), *(ca.get("members") or {})} - remove),
     }
 
 

@@ -25,12 +25,6 @@ def read(path: Path) -> str:
     return path.read_text() if path.exists() else ""
 
 
-def read_listed(path: Path) -> list[str]:
-    """The nodes of the last run's inventory. A file of another format lists none, so that no node is removed."""
-    header, _, names = read(path).partition("\n")
-    return names.split() if header.strip() == "# format 1" else []
-
-
 def ask(module: Any, *argv: str, may_fail: bool = False) -> Any:
     status, stdout, stderr = module.run_command([*argv, "--json", "--config", module.params["config"]], expand_user_and_vars=False)
     if status != 0 and not may_fail:
@@ -89,7 +83,6 @@ def look(module: Any) -> dict[str, Any]:
         "has_ca": has_ca(module) if is_installed and path.exists() else Path(config["ca_dir"], "ca.key").exists(),
         "authorities": [hashlib.sha256(base64.b64decode(text)).hexdigest() for text in authorities],
         "follows_settings": Path(f"{config['data_dir']}-settings/trust/ca.crt").exists(),
-        "listed": read_listed(path.parent / "ansible-nodes"),
         "package_sha256": module.sha256(str(package)) if package.is_file() else "",
         "bootstrap_expect": config.get("bootstrap_expect", 1),
         "config": str(path),

@@ -1,6 +1,6 @@
 ---
 # Runs before all roles, so that a play which must stop has changed nothing. Other errors may be gone once those roles have run.
-- name: Stop if the settings would end a backup
+- name: Stop if the settings would undo somebody's change
   cx_command:
     argv: "{{ cx_settings_argv }}"
     config: "{{ cx_config }}"

@@ -16,10 +16,14 @@
       register: cx_settings_applied
       when: cx_follow_settings | bool and not cx_common_is_planned and (cx_host.follows_settings or not ansible_check_mode)
 
-    # The directory undoes what `caxton edit` has changed, and that must not go unseen.
     - name: Say which files of the settings change
       ansible.builtin.debug:
         msg: "{{ cx_settings_changes | map(attribute='change') | zip(cx_settings_changes | map(attribute='path')) | map('join', ' ') | join(', ') }}"
       vars:
         cx_settings_changes: "{{ cx_settings_applied.answer.changes | default([]) }}"
       when: cx_settings_changes | length > 0
+
+    - name: Say which files stay as others have left them
+      ansible.builtin.debug:
+        msg: "{{ cx_settings_applied.answer.remark }}"
+      when: cx_settings_applied.answer.remark | default('') | length > 0

@@ -7,6 +7,6 @@ cx_settings_argv:
   - apply-settings
   - "{{ cx_settings }}"
   - "{{ [cx_backup_destinations] | flatten | select | list | to_json }}"
-  - "{{ 'with-rest' if cx_backup_rest_of_host | bool else 'as-it-is' }}"
+  - "{{ '' if cx_backup_rest_of_host == '' else cx_backup_rest_of_host | bool | lower }}"
   - "{{ cx_backup_every }}"
-  - "--end-backups={{ [cx_end_backups] | flatten | join(',') }}"
+  - "--overwrite={{ [cx_overwrite] | flatten | join(',') }}"
