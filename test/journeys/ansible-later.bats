@@ -131,13 +131,14 @@ value_on() { # NAME KEY
     assert_output --partial "/etc/caxton/policies/backup.yaml overrides the settings"
     on node-1 rm /etc/caxton/policies/backup.yaml
 
-    play -e cx_backup_destinations=/proc/backups --limit node-1
+    play -e cx_backup_destinations=/proc/backups -e cx_kit_passphrase_file= --limit node-1
 
     assert_failure
     assert_output --partial "make directory /proc/backups"
 }
 
 @test "ansible: another address, profile, tag and destination take effect" {
+    rm -f "$MACHINES"/node-*/etc/caxton/policies/backup.yaml
     on node-2 ip address add 10.0.0.22/24 dev eth0
     sed -i '/node-2/s/}/, cx_address: 10.0.0.22, cx_tags: [role=web]}/' "$CLUSTER/inventory.yml"
 
