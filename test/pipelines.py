@@ -17,9 +17,9 @@ NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|SIZE|TIME|TEXT|GLOB|PATTERN|U
                     r"|WORD|JSON|SPEC|HOST:PORT|https://|DNS:|K=V|OP,|EVENT,|PACKAGE|USER|RESTORED|[a-z]+\|"
                     r"|(C|K|N|T|KEY|KIND|CODE|TYPE|RECORD|HOST)\b)")
 # They look like ids, but name something new, or a part of the settings. `*` is any command.
-TYPED = {"cx-restore old", 
+TYPED = {
     "* --cluster", "* --name", "cx-ca issue --node-id", "cx-ca issue --operator", "cx-ca issue --service",
-    "cx-ca sign --node-id", "cx-ca sign --operator", "cx-ca sign --service", "cx-config step --run",
+    "cx-ca sign --node-id", "cx-ca sign --operator", "cx-ca sign --service", "cx-config step --run", "cx-restore old",
     "cx-gossip agent --node-id", "cx-health beat", "cx-health test-action", "cx-health watch --allow-host",
     "cx-join csr --node-id", "cx-join enroll --node-id", "cx-join init --node-id", "cx-join install --node-id",
     "cx-join join --node-id", "cx-queue send", "cx-queue send --id", "cx-queue send --sender",
