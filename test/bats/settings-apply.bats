@@ -285,7 +285,7 @@ start_anew() {
     caxton edit alerts --remove
 }
 
-@test "caxton edit --merge drops no storage and no exclusion, unless it is forced" {
+@test "caxton edit --merge drops no storage, path or exclusion, unless it is forced" {
     start_anew
     storage() { caxton edit backup --dry-run --merge - "${@:2}" <<<"backup: {destinations: [$1]}"; }
     caxton edit backup --from - <<<"backup: {destinations: [{type: local, path: $PWD/first}]}"
@@ -299,6 +299,7 @@ start_anew() {
     caxton edit services/lean --merge - <<<"{hosts: [], backup: {paths: [/srv], exclude: '*.key'}}"
     run -73 caxton edit services/lean --merge - <<<'backup: {exclude: [cache]}'
     run -73 caxton edit services/lean --merge - <<<'backup: null'
+    run -73 caxton edit services/lean --merge - <<<'backup: {paths: [/opt]}'
     caxton edit services/lean --merge - <<<"backup: {exclude: [cache, '*.key']}"
     caxton edit services/lean --remove
 }

@@ -233,7 +233,7 @@ class Cluster:
 
     def back_up(self, host):
         began = time.time()
-        self.run("sudo cx-backup create --wait 2m && sudo cx-backup create --service shop --wait 2m", host)
+        self.run("sudo cx-backup create --no-services --wait 2m && sudo cx-backup create --service shop --wait 2m", host)
         self.history.write("backups", began=began, host=host.name)
 
     def drill(self, host):

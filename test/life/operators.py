@@ -177,7 +177,7 @@ def add_local_service(cluster, host, name, description, install):
     host.machine.write(f"/srv/{name}/first", "first")
     host.machine.as_root(install).check()
     host.machine.write(f"/etc/caxton/services/{name}.yaml", f"user: root\n{description}")
-    cluster.type(f"sudo cx-backup create --service {name} --wait 2m && sudo cx-backup create --wait 2m", host).check()
+    cluster.type(f"sudo cx-backup create --service {name} --wait 2m && sudo cx-backup create --no-services --wait 2m", host).check()
 
 
 @operator(costs=25, owns="the wiki", seconds=[5, 60], how=["whole", "killed"])
