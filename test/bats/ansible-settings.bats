@@ -22,7 +22,7 @@ setup() {
     rm -f "${CX_CONFIG%/*}/ansible-settings"
     cx-config apply empty --allow-empty --force >.emptied
     echo 'backup: {paths: [/srv/files]}' >settings/services/files.yaml
-    echo "backup: {destinations: [{type: local, path: $PWD/first}]}" >settings/policies/backup.yaml
+    echo "backup: {destinations: [{type: local, path: $PWD/first, off_host: true}]}" >settings/policies/backup.yaml
     echo topic >settings/secrets/ntfy
     play >.played
 }
@@ -99,7 +99,7 @@ assert_stops() {
 
 @test "ansible: the play keeps a storage and a frequency that setup has chosen" {
     cx-config pull pulled
-    echo "backup: {destinations: [{type: local, path: $PWD/second}]}" >pulled/policies/backup.yaml
+    echo "backup: {destinations: [{type: local, path: $PWD/second, off_host: true}]}" >pulled/policies/backup.yaml
     echo "$PWD/first" >pulled/secrets/earlier-storage
     cx-config apply pulled --message "caxton setup"
     run -0 --separate-stderr play
@@ -111,6 +111,31 @@ assert_stops() {
     caxton edit backup --merge - <<<'backup: {schedule: {incremental_backup: {frequency: 15m}}}'
     name="" every=5m run -0 --separate-stderr play
     assert_json .changed false
+}
+
+@test "ansible: the play changes nothing while no storage is off the host" {
+    local before own
+    own=$(cx-config get policy_dir --raw)/backup.yaml
+    mv settings/policies/backup.yaml elsewhere.yaml
+    echo "backup: {destinations: [{type: local, path: $PWD/own/disk}]}" >own-disk.yaml
+    cx-config pull pulled
+    cp own-disk.yaml pulled/policies/backup.yaml
+    cx-config apply pulled --message "Ansible, run by an earlier release"
+    before=$(newest_version)
+
+    rest=true run -73 play
+    assert_output --partial "Name a storage off the host in cx_backup_destinations"
+    HOME=$PWD name="" run -73 play --dry-run
+    run -0 play --dry-run --own-policy="$(<elsewhere.yaml)"
+    destinations='[{"type": "s3", "bucket": "backups", "region": "eu-central-1"}]' HOME=$PWD run -0 play --dry-run
+
+    cp elsewhere.yaml settings/policies/backup.yaml
+    run -73 play --own-policy="$(<own-disk.yaml)"
+    install -D own-disk.yaml "$own"
+    run play
+    rm "$own"
+    assert_failure 73
+    assert_equal "$(newest_version)" "$before"
 }
 
 # bats test_tags=long
@@ -125,5 +150,12 @@ assert_stops() {
         -e 'cx_settings=settings cx_become=false' </dev/null
 
     assert_output --partial cx_overwrite=services/db.yaml
+    refute_output --partial 'TASK [cx_install'
+
+    echo "backup: {destinations: [{type: local, path: $PWD/own}]}" >own.yaml
+    run -2 env PYTHONDONTWRITEBYTECODE=1 timeout 300 ansible-playbook -i inventory "$CX_ROOT/share/ansible/site.yml" --check \
+        -e 'cx_backup_policy=own.yaml cx_become=false' </dev/null
+
+    assert_output --partial "Name a storage off the host in the file of cx_backup_policy"
     refute_output --partial 'TASK [cx_install'
 }

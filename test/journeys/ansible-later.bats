@@ -126,12 +126,13 @@ value_on() { # NAME KEY
 }
 
 @test "ansible: a destination that does not work fails the play, unless the host's own policy overrides it" {
-    play -e cx_backup_destinations=/proc/backups --limit node-1
+    local broken='{"cx_backup_destinations": [{"type": "local", "path": "/proc/backups", "off_host": true}]}'
+    play -e "$broken" --limit node-1
     assert_success
     assert_output --partial "/etc/caxton/policies/backup.yaml overrides the settings"
     on node-1 rm /etc/caxton/policies/backup.yaml
 
-    play -e cx_backup_destinations=/proc/backups -e cx_kit_passphrase_file= --limit node-1
+    play -e "$broken" -e cx_kit_passphrase_file= --limit node-1
 
     assert_failure
     assert_output --partial "make directory /proc/backups"

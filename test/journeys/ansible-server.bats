@@ -79,7 +79,7 @@ list_data() { # NAME
     echo 'backup: {destinations: [{type: local, path: /backup/caxton}]}' >"$CLUSTER/settings/policies/backup.yaml"
     play -e cx_kit_passphrase_file=
     assert_failure
-    assert_output --partial "only on this host's own disk"
+    assert_output --partial "no backup would leave this host"
 
     sed 's/path: caxton/path: second/' "$BATS_TEST_TMPDIR/backup.yaml" >"$CLUSTER/settings/policies/backup.yaml"
     play

@@ -1,6 +1,6 @@
 ---
 # Runs before all roles, so that a play which must stop has changed nothing. Other errors may be gone once those roles have run.
-- name: Stop if the settings would undo somebody's change
+- name: Stop if the settings would undo somebody's change, or have no storage off the host
   cx_command:
     argv: "{{ cx_settings_argv }}"
     config: "{{ cx_config }}"

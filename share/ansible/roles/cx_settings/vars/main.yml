@@ -10,3 +10,5 @@ cx_settings_argv:
   - "{{ '' if cx_backup_rest_of_host == '' else cx_backup_rest_of_host | bool | lower }}"
   - "{{ cx_backup_every }}"
   - "--overwrite={{ [cx_overwrite] | flatten | join(',') }}"
+  - "--own-policy={{ lookup('file', cx_settings_own_policy) if cx_backup_policy | default('') else '' }}"
+cx_settings_own_policy: "{{ cx_backup_policy | cx_find(cx_common_places) | first | default(cx_backup_policy) }}"
