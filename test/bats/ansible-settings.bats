@@ -82,9 +82,31 @@ assert_stops() {
     cx-config pull settings --force
     run -0 --separate-stderr play
     assert_json .changed false
-    rm settings/services/db.yaml
+    echo 'backup: {paths: [/srv/db]}' >settings/services/db.yaml
+    rm settings/services/files.yaml
     run -0 --separate-stderr play
-    assert_json '[.changes[].path]' '["services/db.yaml"]'
+    assert_json '[.changes[].path]' '["services/db.yaml","services/files.yaml"]'
+}
+
+@test "ansible: a directory from before a pull undoes nothing, unless it is told to" {
+    cp -r settings older
+    caxton edit services/db --from - <<<'backup: {paths: [/srv/db]}'
+    caxton edit services/files --from - <<<'backup: {paths: [/srv/files, /srv/more]}'
+    cx-config pull settings --force
+    play
+    echo 'backup: {paths: [/srv/db, /srv/db2]}' >settings/services/db.yaml
+    play
+    rm -r settings
+    mv older settings
+
+    run -0 --separate-stderr play
+
+    assert_json '[.changed, (.remark | endswith("cx_overwrite=services/db.yaml,services/files.yaml"))]' '[false,true]'
+    sed -i '/^older.*db.yaml$/d' "${CX_CONFIG%/*}/ansible-settings" # as 0.7.0 has left it
+    run -0 --separate-stderr play
+    assert_json .changed false
+    run -0 --separate-stderr play --overwrite=services/db.yaml
+    assert_json '[.changes[] | .change, .path]' '["removed","services/db.yaml"]'
 }
 
 @test "ansible: a file of a play is removed with its line, also if an earlier release ran that play; the kit's recipient stays" {
