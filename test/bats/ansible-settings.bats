@@ -181,3 +181,20 @@ assert_stops() {
     assert_output --partial "Name a storage off the host in the file of cx_backup_policy"
     refute_output --partial 'TASK [cx_install'
 }
+
+@test "ansible: a service that its backup would stop fails no play, but one that can't be saved does" {
+    # shellcheck disable=SC1090 # one function of the role's script
+    source <(sed -n '/^create_backups()/,/^}/p' "$CX_ROOT/share/ansible/roles/cx_backup/files/back-up")
+    echo "backup: {paths: [$PWD/settings]}" >settings/services/files.yaml
+    echo "backup: {paths: [$PWD/settings], stop: [wiki.service]}" >settings/services/wiki.yaml
+    play
+    cx-backup keygen --quiet
+
+    run -0 --separate-stderr create_backups
+    assert_json '[.changed, .services[].name, .unsaved_services[].name]' '[true,"files","wiki"]'
+    run -0 create_backups --dry-run
+
+    echo 'backup: {streams: {all.sql: {save: [/bin/false]}}}' >settings/services/broken.yaml
+    play
+    run -1 create_backups
+}
