@@ -62,6 +62,7 @@ changed_of() {
     local node
     play
     assert_success
+    assert_output --partial "recovery-kit.age, on this server, and is lost with it"
     for node in node-1 node-2 node-3; do
         [[ $(changed_of "$node") -gt 0 ]]
         [[ -s $PLACE/$node/etc/caxton/backup/recipients.txt && -s $PLACE/$node/etc/cx-timers ]]

@@ -72,3 +72,10 @@
         - name: Say where the kit is
           ansible.builtin.debug:
             msg: "The recovery kit is {{ cx_backup_kit }}. Keep it and its passphrase in two different places."
+
+    - name: Say that the kit lies on the server
+      ansible.builtin.debug:
+        msg: >-
+          The recovery kit is {{ cx_backup_kit }}, on this server, and is lost with it.
+          Move it and its passphrase to two different places outside the cluster.
+      when: cx_backup_new_kit.stat.exists and cx_backup_new_kit.stat.path == cx_backup_kit
