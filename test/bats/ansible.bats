@@ -47,6 +47,14 @@ print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[
     assert_equal "$(grep -oP 'WARNING.*\K\bcx_\w+(?= is ignored)' <<<"$stderr" | xargs)" "cx_backup_keys_dir cx_ca_dir cx_clustre cx_owner cx_start_command"
 }
 
+@test "ansible: a command of the roles has no terminal to ask on, also if the play has one" {
+    need ansible-playbook script
+    cd "$BATS_TEST_TMPDIR"
+    echo '{"ANSIBLE_MODULE_ARGS": {"argv": ["bash", "-c", "[[ ! -t 0 ]] && ! (: </dev/tty)"], "config": "none"}}' >task.json
+
+    run -0 script -qec ": </dev/tty && /usr/bin/python3 -B $roles/cx_common/library/cx_command.py task.json" /dev/null </dev/null
+}
+
 @test "ansible: an inventory that does not fit the cluster stops the play" {
     local hosts
     for hosts in '{new: blank, b: node("b")}' '{new: blank, a: null}' '{a: ca, b: node("b"), c: node("b")}' \

@@ -13,6 +13,7 @@ short_description: Run a command of cx
 description:
   - The last line of JSON on stdout is returned as C(answer), and its C(changed) is that of the task.
   - When the command fails, the message is its own error. In check mode it gets C(--dry-run).
+  - The command has no terminal, so it can't wait at a question.
 options:
   argv: {description: The command., type: list, elements: str, required: true}
   options:
@@ -76,7 +77,7 @@ def main() -> None:
     )
     argv = module.params["argv"] + spell_options({**module.params["options"], "dry-run": module.check_mode})
     status, stdout, stderr = module.run_command(
-        argv,
+        ["setsid", "--wait", *argv],
         data=module.params["stdin"] or "\n",
         environ_update={"CX_CONFIG": module.params["config"]},
         expand_user_and_vars=False,
