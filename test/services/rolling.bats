@@ -221,7 +221,7 @@ kill_at() {
 }
 
 @test "run: the words arrive as they are; a command that breaks a copy stops the run, and the copy stays out" {
-    run -1 caxton rolling-run --service shop -- sh -c 'printf "[%s]" "$CX_SERVICE" "$@" >"$0/$CX_NODE/down"' "$shop" 'a b' '' --yes '$x' ''
+    run -1 caxton rolling-run --yes --service shop -- sh -c 'printf "[%s]" "$CX_SERVICE" "$@" >"$0/$CX_NODE/down"' "$shop" 'a b' '' --yes '$x' ''
     assert_equal "$(<"$shop/node-2/down")" '[shop][a b][][--yes][$x][]'
     assert_log drain@2
     run --separate-stderr cx-health alerts --json
