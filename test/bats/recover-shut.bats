@@ -39,3 +39,39 @@ END
     assert_line --index 2 "ip saddr 192.0.2.20 accept"
     assert_line --index 3 --partial 'kept 6379/tcp from' # Docker would pass the team's rule by
 }
+
+@test "shut ports: the clients of each are missing until the team's file names it, and that file outlasts new rules" {
+    need_right firewall
+    need_host nft
+    jq -n '{inventory: {port: {"443/tcp": "public nginx.service", "44/tcp": "public search.service"},
+        reach: {"443/tcp IPv4": "shut", "44/tcp IPv4": "shut"}}}' >facts
+
+    run -0 on_host <<'END'
+        ip link add ens3 up type veth peer name other
+        ip link set other up
+        ip address add 192.0.2.10/24 dev ens3
+        ip route add default via 192.0.2.1
+        source "$lib/ports.bash"
+        systemctl() { [[ $1 != reload ]] || nft --file /etc/cx-shut-ports.nft; }
+        sudo() { "$@"; }
+        plan_value() { :; }
+        review() { : >"$scratch/missing" && review_shut_ports && jq -sc 'map(.what)' "$scratch/missing"; }
+        follow() { eval "$(jq -rs --arg start "$1" 'last.command | capture("\($start): (?<line>[^;]*)").line' "$scratch/missing")" >/dev/null; }
+        rest_mode=back option[rehearse]=false
+        review
+        sed -i s/ADDRESS/198.51.100.7/ "$scratch/missing"
+        follow "admit a client"
+        review
+        follow "has none"
+        rm /etc/cx-shut-ports.nft
+        review
+        nft list table inet cx_shut_ports | grep -o 'tcp dport.*' | uniq | paste -sd ,
+END
+
+    assert_output - <<'END'
+["clients of 44/tcp","clients of 443/tcp"]
+["clients of 44/tcp"]
+[]
+tcp dport 443 ip saddr 198.51.100.7 accept,tcp dport 44 drop,tcp dport 443 drop
+END
+}

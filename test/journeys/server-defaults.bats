@@ -46,9 +46,12 @@ assert_as_before() {
 @test "server: it comes back with its name, its numbers and its shut port, at the new address, also after a logout and a reboot" {
     power_off node-1
 
-    recover 0 --yes
+    recover 1 --yes
 
+    assert_json '[.missing[].what]' '["clients of 9200/tcp"]'
     assert_json '[.notes[] | select(test("log in again|9200/tcp"))] | length' 2
+    as_admin "$(jq -r '.missing[0].command | capture("has none: (?<line>[^;]*)").line' <<<"$output")" </dev/null
+    recover 0 --yes
     as_admin 'cat passphrase && sudo true && test "$(id -u)" != 1000' </dev/null
     wait_until 60 on node-2 bash -c '! pgrep --uid admin'
     assert_as_before

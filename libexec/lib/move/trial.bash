@@ -117,7 +117,7 @@ run_trial() {
 take_judgement() {
     local advice="fix it on this server; the trial's log is $kept/trial.log"
     jq -c --slurpfile known "$scratch/missing" --arg advice "$advice" '.missing[] | select(IN(.what, .alias; $known[].what) | not)
-        | {what, reason, command: $advice}' <<<"$1" >"$scratch/failures"
+        | {what, reason, command: (.command // $advice)}' <<<"$1" >"$scratch/failures"
     cat "$scratch/failures" >>"$scratch/missing"
     jq -c '{status: (if .missing == [] then "passed" else "failed" end), not_tried, notes}' <<<"$1" >"$scratch/trial.json"
 }

@@ -10,6 +10,7 @@
 #   is_cluster   there are other hosts, on which any site or check may depend
 #
 # The output: missing and not_tried, both [{what, reason}], and notes. An item with `alias` may be known under that name already.
+# One has a `command` only if that also holds outside the copy.
 
 include "what_works" {search: "../jq"};
 
@@ -73,7 +74,8 @@ def sentence($start): select(length > 0) | "\($start): \(map("\(.what) (\(.reaso
 
 . as $trial
 # Some accounts get their keys and passwords only with --finish.
-| (.missing | unique_by(.what) | map(select(kind | IN("key", "password") | not) | {what, reason} | explain($trial))) as $failures
+| (.missing | unique_by(.what) | map(select(kind | IN("key", "password") | not)
+    | {what, reason} + (if kind == "clients" then {command} else {} end) | explain($trial))) as $failures
 | ($failures | map(select(needs_more_than_copy($trial)))) as $causes
 # Cron starts nothing in the copy.
 | [($causes[] | ports_of($trial)), (.old.listeners // {} | to_entries[] | select(.value.is_lasting).key)] as $ports

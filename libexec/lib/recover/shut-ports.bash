@@ -7,6 +7,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 shut_table=cx_shut_ports
 shut_rules=/etc/cx-shut-ports.nft
+shut_clients=/etc/cx-shut-ports.d/clients.nft # the team's, so it comes back as their other files do
 shut_unit=/etc/systemd/system/cx-shut-ports.service
 
 # list_exposed_ports: prints "PORT/PROTOCOL FAMILY" for each that only cx's table would keep from strangers.
@@ -34,13 +35,14 @@ list_member_addresses() {
 
 # describe_shut_rules PORTS: the chain comes before the address translation, by which Docker passes other rules by.
 describe_shut_rules() {
-    echo "# Of caxton recover or move. To let a host in, add a line such as \`ip saddr 192.0.2.7 accept\`, and restart ${shut_unit##*/}."
+    echo "# Of caxton recover or move. They write this file anew, so put your own lines into $shut_clients."
     printf '%s\n' "table inet $shut_table" "delete table inet $shut_table" "table inet $shut_table {" '    chain strangers {' \
         '        type filter hook prerouting priority mangle;'
     {
         echo "iifname != { $(list_front_cards | sed 's/.*/"&"/' | paste -sd ,) } accept"
         printf '%s\n' 'ct state established,related accept' 'fib daddr type != local accept'
         list_member_addresses | awk '{print (/:/ ? "ip6" : "ip"), "saddr", $0, "accept"}'
+        echo "include \"${shut_clients%/*}/*.nft\""
         awk -F '[/ ]' '{print "meta nfproto", tolower($3), $2, "dport", $1, "drop"}' <<<"$1"
     } | sed 's/^/        /'
     printf '%s\n' '    }' '}'
@@ -62,12 +64,11 @@ install_nftables() {
     type -P nft >/dev/null || { echo "nftables can't be installed (see $kept/packages.log)" >"$scratch/reason" && return 1; }
 }
 
-# load_shut_rules PORTS: false, with $scratch/reason, if they are not in force. A file that has these ports stays, with the owner's lines.
+# load_shut_rules PORTS: false, with $scratch/reason, if they are not in force.
 load_shut_rules() {
-    local rules
     install_nftables || return
-    rules=$(describe_shut_rules "$1")
-    [[ $(grep -s ' drop$' "$shut_rules") == "$(grep ' drop$' <<<"$rules")" ]] || write_public "$shut_rules" <<<"$rules"
+    (umask 022 && mkdir -p "${shut_clients%/*}")
+    describe_shut_rules "$1" | write_public "$shut_rules"
     tool nft --file "$shut_rules" || return
     describe_shut_unit | write_public "$shut_unit" && tool systemctl enable --quiet --now "${shut_unit##*/}"
 }
@@ -98,14 +99,36 @@ shut_ports() {
 
 has_shut_ports() { has_rest_backup && [[ -e $shut_unit ]] && systemctl is-enabled --quiet "${shut_unit##*/}" 2>/dev/null; }
 
+# list_shut_ports: prints PORT/PROTOCOL for each that the table shuts.
+list_shut_ports() {
+    has_shut_ports || return 0
+    awk '$NF == "drop" {print $(NF - 1) "/" $(NF - 3)}' "$shut_rules" | uniq
+}
+
+# report_unknown_clients: a port's clients are missing until the team's file names that port. The old rules may have let in a CDN or
+# an application's server, and no trial can find out whom.
+report_unknown_clients() {
+    local port match advice append="| sudo tee -a $shut_clients" end="sudo systemctl disable --now ${shut_unit##*/}"
+    for port in $(list_shut_ports); do
+        match="${port#*/} dport ${port%/*}"
+        if grep -rqsFw --include '*.nft' -- "$match" "${shut_clients%/*}"; then continue; fi
+        advice="to admit a client: echo '$match ip saddr ADDRESS accept' $append && sudo systemctl reload ${shut_unit##*/};"
+        advice+=" if it has none: echo '# $match has no clients' $append; or load your own rules, and end cx's: $end. Then run this command again"
+        if ${option[rehearse]} && ! is_move; then advice="let a unit load those rules on ${option[node_id]}, make a backup there, and rehearse again"; fi
+        add_missing "clients of $port" "the lost host's rules for this port are not in force here, so cx shuts it to all but the cluster's hosts" "$advice"
+    done
+}
+
 # review_shut_ports: a step. A unit that has started since may have loaded the team's rules, which know whom to let in.
 review_shut_ports() {
-    is_planned || is_rest_pending || shut_exposed_ports
+    if is_planned || is_rest_pending; then return 0; fi
+    shut_exposed_ports
+    report_unknown_clients
 }
 
 # describe_shut_ports: prints a note for the result.
 describe_shut_ports() {
     has_shut_ports || return 0
-    echo "The lost host kept $(awk '$NF == "drop" {print $(NF - 1) "/" $(NF - 3)}' "$shut_rules" | uniq | name_some) from strangers by rules that are not in force here." \
-        "So $shut_rules shuts that to all but the cluster's hosts. When your own firewall does it, run: sudo systemctl disable --now ${shut_unit##*/}"
+    echo "The lost host kept $(list_shut_ports | name_some) from strangers by rules that are not in force here. So cx shuts that to all but the" \
+        "cluster's hosts and those in $shut_clients. When your own firewall does it, run: sudo systemctl disable --now ${shut_unit##*/}"
 }
