@@ -281,6 +281,7 @@ on_exit() {
     next_step="run it again"
     [[ -z ${option[resume]+there} ]] || next_step="\`--resume\` continues it"
     [[ -z $journal ]] || complain "run $run_id failed$place; $next_step; journal: $run_dir"
+    if has_function tell_of_old_login; then tell_of_old_login; fi
     if [[ -n $code && -t 2 ]] && is_on_terminal; then # the failed step has shown the reason
         [[ -z $hint ]] || complain "$hint"
         exit_status_of "$code"

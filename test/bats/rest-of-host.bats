@@ -210,7 +210,8 @@ END
     start_daemon busy setpriv --reuid 41004 sleep 600
     start_daemon login setpriv --reuid 41003 --groups 41001 sleep 600
 
-    run -0 on_new_host <<<'warn_of_numbers; make_accounts'
+    run -0 on_new_host <<<'warn_of_numbers; make_accounts; SUDO_UID=50004 tell_of_old_login; SUDO_UID=41003 tell_of_old_login'
+    assert_equal "$(grep -c 'log in again before your next command' <<<"$output")" 1
     assert_output --regexp 'eve can.t get .* busy'
     jq -e '.notes | any(test("ada .* log in again"))' new/etc/recovering
     assert_equal "$(stat -c %u:%g new/home/ada{,/.ssh} | uniq)" 50004:50002

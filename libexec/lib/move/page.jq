@@ -34,7 +34,7 @@ else "", (
     elif .stage == "forwarding_ended" then .notes[]
     elif .stage == "handed_over" then
         "\(.node_id) has handed over. Its services stay off, and nothing was deleted.", (.notes[] | plain),
-        (.next[] | "Next, on the new server:", "    \(.)")
+        (.next[] | "Next, log in again on the new server, and run:", "    \(.)")
     elif .stage | IN("undone", "taken_back") then
         if .changed then "\(.node_id) serves again." else "\(.node_id) has not handed over: nothing has changed." end,
         (.notes[] | plain), missing("This has not started again:")

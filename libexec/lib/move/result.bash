@@ -11,6 +11,7 @@ print_move_result() {
     pause_ticker
     if is_for_people; then
         jq -r -f "$lib/move/page.jq" <<<"$result" | fit
+        tell_of_old_login
     else
         print_result "$result" move
     fi

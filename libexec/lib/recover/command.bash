@@ -110,4 +110,5 @@ print_result() {
         jq -c --arg time "$(utc_time)" --arg run "${run_id:-none}" --arg step "${2-recover}" '{time: $time, run_id: $run, phase: "result", $step,
             status: (if .missing == [] then "ok" else "incomplete" end), detail: null} + .' <<<"$1" | mark_result
     fi
+    tell_of_old_login
 }

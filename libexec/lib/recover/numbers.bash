@@ -147,6 +147,12 @@ release_logins() {
     done
 }
 
+# tell_of_old_login: the last words of a run. The caller's open login has lost its sudo with its number, so no next command works there.
+tell_of_old_login() {
+    [[ -n ${SUDO_UID-} && $(id -u -- "${SUDO_USER-}" 2>/dev/null || echo "$SUDO_UID") != "$SUDO_UID" ]] || return 0
+    complain "log in again before your next command on this server: this login still has the old user number of $SUDO_USER"
+}
+
 # merge_ranges subuid|subgid: the files of a user's containers have these numbers. A range of this host's own accounts moves above
 # all others if it overlaps an old one.
 merge_ranges() {
