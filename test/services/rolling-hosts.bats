@@ -162,6 +162,26 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     assert_log drain:{web,db}@2 resume:{db,web}@2
 }
 
+@test "maintenance mode needs no command on a host whose services are not concerned, and its exit always brings the node back" {
+    publishes() { cx-node status --all --json | jq -e "any(.nodes[] | select(.node_id == \"$1\").services.services[]?; $2)"; }
+    refused() { CX_REMOTE=false caxton maintenance mode "$@" --yes; }
+    sed -i '/^drain:/d; /^resume:/d' "$CX_CLUSTER_DIR/node-3/etc/services/db.yaml"
+    wait_until 30 publishes node-3 '.outline.has_drain == false'
+    wait_until 30 publishes node-2 .outline.has_drain
+
+    refused enter node-3
+    refused exit node-3
+    run -1 refused enter node-2 --health-timeout 1s
+    refused enter node-2 --no-services
+    refused exit node-2
+    assert_log
+
+    caxton maintenance mode enter node-2 --yes
+    wait_until 30 publishes node-2 '.state == "drained"'
+    run -1 refused exit node-2 --health-timeout 1s
+    assert_equal "$(cx-drain status node-2 --json | jq -r .state)" active
+}
+
 @test "the quarterly reviews count the members, and name the service that has only one host" {
     # `caxton bootstrap` leaves this key at 1.
     sed -i 's/^bootstrap_expect:.*/bootstrap_expect: 1/' "$CX_CLUSTER_DIR"/node-*/etc/config.yaml
