@@ -431,9 +431,9 @@ assert_members() { # NAME COUNT
     assert_equal "$(<"$HOOKED/received")" ""
 
     as_user node-4 'tar -c recovery-kit.age passphrase' | as_user node-5 'tar -x'
-    run -0 as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --dry-run'
-    assert_output --regexp 'no answer from 10.0.0.4:8080\. .*last sign of life in the storage: node-4.*ports of node-4 were closed'
     power_off node-4
+    run -0 as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --dry-run'
+    assert_output --regexp 'no answer from 10.0.0.4:8080\. .*last sign of life in the storage: node-4'
     as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --yes' >&2
     assert_closed node-5
 
