@@ -44,7 +44,7 @@ assert_fits() {
     assert_fits
     (($(wc -l <<<"$output") <= 24))
     mapfile -t words < <(awk '$1 == "caxton" { print $2 }' <<<"$output")
-    assert_equal "${#words[@]} ${words[*]:0:2}" "13 bootstrap setup"
+    assert_equal "${#words[@]} ${words[*]:0:2}" "13 setup bootstrap"
     for word in "${words[@]}"; do
         run -0 timeout 60 script -qec "caxton $word --help" /dev/null </dev/null
         assert_line --index 0 --partial "caxton $word"
