@@ -3,6 +3,7 @@
 # bats file_tags=long
 
 load common
+load questions
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
@@ -96,8 +97,6 @@ END
     ln -s /bin/false bin/ssh
     run --separate-stderr on 2 env PATH="$PWD/bin:$PATH" CX_CERT_DIR="$PWD/bob" caxton security move-ca --yes
     assert_equal "$status" 69
-    run -64 on 1 env CX_SSH=false setsid --wait caxton security move-ca node-2 </dev/null
-    run -64 on 2 setsid --wait caxton security move-ca </dev/null
     run --separate-stderr on 1 env CX_SSH=false caxton security move-ca --yes node-2
     [[ $status == 69 && $stderr == *"on node-2: sudo caxton security move-ca"* ]]
     assert_equal "$(keys && cat c/node-*/etc/config.yaml)" "$before"
@@ -109,6 +108,22 @@ END
     assert_equal "$(keys)" c/node-2/ca/ca.key
     wait_until 10 eval '! openssl x509 -in carol/operator.crt -checkend 0'
     CX_CONFIG=$PWD/carol/config.yaml cx-node status --all
+}
+
+# shellcheck disable=SC2016 # expanded at each run
+@test "in three ways: the CA moves to this host, and to a named one" {
+    local moved='c/node-TARGET/ca/ca.key TARGET TARGET TARGET'
+    state() {
+        { keys && for number in 1 2 3; do on "$number" cx-config get ca_url --raw; done; } |
+            sed "s,$(url_of "$target"),TARGET,; s,node-$target,node-TARGET," | xargs
+    }
+    export target=2
+    three_ways 'local-cluster exec $target -- env -u CX_REMOTE caxton security move-ca YES' state "$moved" target=3
+
+    # This stands in for ssh and sudo, and gets NODE -- sudo -n COMMAND….
+    printf '%s\n' '#!/bin/bash' 'exec local-cluster exec "$1" -- env -u CX_REMOTE -u CX_SSH "${@:5}"' | install /dev/stdin remote
+    target=2
+    three_ways 'local-cluster exec 1 -- env CX_SSH=false CX_REMOTE=$PWD/remote caxton security move-ca node-$target YES' state "$moved" target=3
 }
 
 @test "an interrupted move leaves no two CAs; the next run finishes it, and the old host can cancel it" {

@@ -6,6 +6,7 @@
 
 load common
 load backup
+load questions
 load recover
 
 setup() {
@@ -61,14 +62,32 @@ assert_old_host_is_stopped() {
     assert_equal "$(find old/node-1 -name caxton-recovery.conf | wc -l)" 5
 }
 
-@test "killed at each step, a hand-over, its --undo, the finish and the way back each go on to their end" {
-    local code name
+make_hosts() {
+    local name
     make_cluster 1
     make_kit
     add_agent old/node-1 counter
     mkdir -p {old,new}/node-1/{etc,home,units}
     for name in data cert log run; do echo "${name}_dir: $PWD/new/node-1/$name"; done >new/node-1/etc/config.yaml
     for name in cx-backup.timer {cron,shop,cx-node,postgresql}.service; do echo active >"old/node-1/units/$name"; done
+}
+
+@test "in three ways: a hand-over and its --undo" {
+    local host=$PWD/old/node-1 command
+    command="HOME=$host/home CX_CONFIG=$host/etc/config.yaml $CX_ROOT/test/move-without-systemd $host"
+    state() {
+        echo "$(sort -u "$host"/units/*), $(find "$host" -name caxton-recovery.conf | wc -l) held," \
+            "notes: $(find "$host/etc" -name '*-over' -printf %f)"
+    }
+    make_hosts
+    three_ways "$command --hand-over YES" state 'inactive, 5 held, notes: config.yaml.handed-over' 'move old/node-1 --undo'
+    three_ways "$command --undo YES" state 'active, 0 held, notes: ' hand_over
+    assert_old_host_serves
+}
+
+@test "killed at each step, a hand-over, its --undo, the finish and the way back each go on to their end" {
+    local code
+    make_hosts
 
     kill_at_each "$(list_steps hand_over)" hand_over
     code=$(hand_over)

@@ -5,6 +5,7 @@
 
 load common
 load apt
+load questions
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true dir=$BATS_FILE_TMPDIR/cluster
@@ -169,12 +170,11 @@ is_free_to_go() {
 @test "a hook that fails stops the turn; a host that has missed its dismissal goes back by its timer" {
     publish shop 1 && install_packages shop && publish shop 2
     policy "{time: \"$(date -d '5 hours' +%R)\", reboot: never, before: [/bin/sh, -c, 'echo no snapshot; exit 3']}"
-    run -64 setsid --wait caxton maintenance patch --now </dev/null
     run -1 caxton maintenance patch --now --yes
     assert_output --partial "patching.before: exit status 3: no snapshot"
     assert_equal "$(package_state shop), $(cx-drain status node-1 | jq -r .state)" "1 installed, active"
-    run -64 setsid --wait caxton maintenance patch --dismiss </dev/null
-    caxton maintenance patch --dismiss --yes
+    three_ways 'caxton maintenance patch --dismiss YES' 'caxton runs patch | jq -r ".runs[0].status"' ok \
+        'run -1 caxton maintenance patch --now --yes'
 
     cx-drain enter node-1
     echo some-run >"$dir/node-1/data-services/.patch/out"
@@ -243,7 +243,6 @@ publish_shop() {
     postinst=false publish_shop 3 "Depends: part"
     run -1 caxton maintenance patch --resume
     caxton maintenance patch --rollback --dry-run
-    run -64 setsid --wait caxton maintenance patch --rollback </dev/null
     assert_equal "$(package_state shop)" "3 half-configured"
 
     caxton maintenance patch --rollback --yes
@@ -272,6 +271,15 @@ update_shop() {
     publish shop 2 && apt-get update -qq
     wait_until 30 is_free_to_go
     caxton maintenance patch --now --yes
+}
+
+@test "in three ways: --rollback and --now" {
+    local patch='caxton maintenance patch'
+    state() { echo "$(package_state shop), held: $(apt-mark showhold), $(cx-drain status node-1 | jq -r .state)"; }
+    update_shop
+    three_ways "$patch --rollback YES" state '1 installed, held: shop, active' "apt-mark unhold shop && $patch --now --yes"
+    apt-mark unhold shop
+    three_ways "$patch --now YES" state '2 installed, held: , active' 'install_packages shop=1'
 }
 
 newest_run() { caxton runs patch | jq -r '.runs[0] | "\(.id) \(.status)"'; }

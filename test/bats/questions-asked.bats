@@ -1,10 +1,11 @@
 #!/usr/bin/env bats
-# The commands of test/questions.txt that a local cluster can run. Each does the same for a person's yes as for --yes, and nothing
-# where nobody can be asked.
+# The commands of test/questions.txt that need only a local cluster. Each does the same for a person's yes as for --yes, and
+# nothing where nobody can be asked.
 # shellcheck disable=SC2016 # code for other shells
 # bats file_tags=long
 
 load common
+load questions
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster shop=$BATS_FILE_TMPDIR/shop
@@ -30,38 +31,6 @@ setup() {
     eval "$(local-cluster env node-1)"
     cd "$BATS_TEST_TMPDIR" || return
     start_daemon checks cx-health run-checks
-}
-
-# unattended COMMAND: without a terminal. A yes on stdin is no answer.
-unattended() {
-    run setsid --wait bash -c "$1" <<<y
-}
-
-# in_person COMMAND: typed at a terminal, with stdin and all output elsewhere. The person says yes, and is asked only once.
-in_person() {
-    run -0 env SHELL="$BASH" script -qec "set -o pipefail; $1 </dev/null 2>&1 | cat >log" /dev/null <<<y || fail "$(<log)"
-    assert_equal "$(grep -c '\[y/N\]' <<<"$output")" 1
-}
-
-# three_ways COMMAND STATE EXPECTED RESET: STATE is a command that prints EXPECTED only after COMMAND, until RESET. YES in COMMAND
-# is the place of --yes.
-three_ways() {
-    local before
-    before=$(eval "$2")
-    [[ $before != "$3" ]]
-    unattended "${1/YES/}"
-    assert_failure 64
-    assert_output --partial "add --yes"
-    assert_equal "$(eval "$2")" "$before"
-
-    in_person "${1/YES/}"
-    assert_equal "$(eval "$2")" "$3"
-
-    eval "$4"
-    [[ $(eval "$2") != "$3" ]]
-    unattended "${1/YES/--yes}"
-    assert_success
-    assert_equal "$(eval "$2")" "$3"
 }
 
 exists() { if [[ -e $1 ]]; then echo there; fi; }

@@ -4,6 +4,7 @@
 # bats file_tags=long
 
 load common
+load questions
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
@@ -218,6 +219,17 @@ has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
     switch_on_again
 }
 
+@test "in three ways: a takeover" {
+    lose_second() { start_cluster 2 && lose 2; }
+    state() {
+        echo "epoch $(epoch_of 1), revoked: $(on 1 cx-ca list --all | jq -c '[.certificates[] | select(.status == "revoked").name]')," \
+            "of $(on 1 cx-gossip status | jq .expected), $(find c/node-1/etc -name 'config.yaml*' -printf '%f\n' | sort | xargs)"
+    }
+    lose_second
+    three_ways 'local-cluster exec 1 -- caxton recover --take-over YES' state 'epoch 1, revoked: ["node-2"], of 1, config.yaml config.yaml.fence' \
+        'stop_daemon ca; local-cluster down --purge; lose_second'
+}
+
 is_shown_as_lost() {
     { on "$1" caxton status --json || true; } | jq -e --arg node "node-$2" 'any(.checks[]; .node_id == $node and .status == "critical"
         and (.message | contains("is lost and not yet recovered") and contains("--node-id \($node)")))'
@@ -254,7 +266,6 @@ is_shown_as_lost() {
 
     lose 2
     on 1 take-over --dry-run
-    run -64 on 1 setsid --wait take-over </dev/null
     [[ -z $(find c/node-1/etc -name 'config.yaml.*') && $(on 1 cx-ca list --all) != *'"revoked"'* ]]
     start_daemon takeover local-cluster exec 1 -- take-over --yes
     wait_until 60 grep -q '"forget_nodes","status":"started"' takeover.log

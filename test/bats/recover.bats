@@ -3,6 +3,7 @@
 
 load common
 load backup
+load questions
 load recover
 
 # Killing a recovery at each step takes more than twenty runs.
@@ -56,6 +57,61 @@ revoke_eve() {
     run -0 --separate-stderr recover_on new/node-1 21
     assert_result '[.restored, .changed]' '[[],true]'
     jq -r --argjson dry false -f "$CX_ROOT/libexec/lib/recover/page.jq" <<<"${lines[-1]}" | grep "Delete the kit"
+}
+
+# lose_only_host: keeps the storage as it is then, for `lose_again HOST`.
+lose_only_host() {
+    make_cluster 1
+    make_kit
+    back_up old/node-1
+    lose old/node-1
+    stop_daemon ca
+    cp -a storage storage.kept
+}
+
+lose_again() {
+    lose "$1"
+    rm -r storage
+    cp -a storage.kept storage
+}
+
+# describe_recovery HOST: prints what the host has of its data, its settings, its CA and an owner's certificate; and any other file in
+# an empty host.
+describe_recovery() {
+    if [[ ! -e $1/etc/config.yaml ]]; then
+        find "$1" srv storage -type f 2>/dev/null | sort
+        return
+    fi
+    cat srv/shop-1/rows
+    (cd "$1" && ls etc/config.yaml.recover* data-settings/current/services/* home/.config/caxton/operator.crt)
+    on "$1" cx-config has-ca --json | jq .has_ca
+    on "$1" cx-gossip members --status alive | jq -r '.members[].node_id'
+}
+
+recovered='rows of 1
+data-settings/current/services/shop-1.yaml
+etc/config.yaml.recovered
+home/.config/caxton/operator.crt
+true
+node-1'
+
+# bats test_tags=long
+@test "in three ways: the only host comes back" {
+    local words
+    lose_only_host
+    recover_words new/node-1 21
+    three_ways "${words[*]@Q} YES" 'describe_recovery new/node-1' "$recovered" 'lose_again new/node-1; mkdir -p new/node-1/home'
+}
+
+# bats test_tags=long
+@test "in three ways: without the options for its directories, the backup chooses where root writes" {
+    local host=$PWD/old/node-1 command
+    command="HOME=$host/home CX_CONFIG=$host/etc/config.yaml caxton recover --kit kit.age --passphrase-file passphrase --advertise-addr $CX_NETWORK.21"
+    lose_only_host
+    mkdir -p "$host/home"
+    unattended "$command"
+    assert_output --partial "unusual values: data_dir"
+    questions=2 three_ways "$command YES" 'describe_recovery old/node-1' "$recovered" "lose_again old/node-1; mkdir -p $host/home"
 }
 
 @test "an owner's certificate that stayed on the lost host ends with its renewed copies, and each other owner has a command that ends it" {
@@ -293,10 +349,6 @@ ask_roamer() {
     assert_refusal 64 "several nodes are lost: node-2, node-3"
     lose old/node-1
     assert_refusal 69 "first: sudo caxton recover .* --node-id node-1" --node-id node-2
-
-    # Without the options for its directories, the backup would choose where root writes.
-    run -64 --separate-stderr on new/refused caxton recover --kit kit.age --passphrase-file passphrase
-    [[ $stderr == *"unusual values: data_dir"* && ! -e old/node-1 ]]
 }
 
 # bats test_tags=long

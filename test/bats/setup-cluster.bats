@@ -3,12 +3,13 @@
 # bats file_tags=long
 
 load common
+load questions
 load redis
 load sshd
 
 setup_file() {
-    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster
-    local-cluster up --nodes 1 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
+    local-cluster up --nodes 1 >"$BATS_FILE_TMPDIR/up"
 }
 
 teardown_file() {
@@ -61,7 +62,6 @@ refused() {
     refused --storage --storage "$PWD/good/below"
     refused --path --storage "$PWD/backups" --path "$PWD/missing"
     refused --passphrase-file --kit kit
-    run -64 caxton setup --notify-file good </dev/null
     cx-config pull settings
     assert_equal "$(find settings -type f)" ""
     [[ ! -e backups ]]
@@ -252,4 +252,32 @@ box.example.org/b expected .*
 https://s3.console.aws.amazon.com/s3/buckets/b expected .*
 https://key:hush@server/b expected .*without a password.*
 END
+}
+
+@test "in three ways: a first setup, where the person presses Enter at each question" {
+    renew_cluster() {
+        end_daemons
+        local-cluster down --purge
+        rm -rf backups cache recovery-kit.age
+        local-cluster up --nodes 1
+        start_daemon checks cx-health run-checks
+    }
+    press_enter() {
+        at_terminal "$1" < <(yes '' | head -n 30)
+        assert_output --partial "Look after data-node-1 on node-1? [Y/n]"
+    }
+    state() {
+        rm -rf settings && cx-config pull settings >/dev/null
+        find settings -type f | sort
+        [[ ! -e backups ]] || cx-backup list | jq -c '[.backups[].name] | unique'
+        [[ ! -e recovery-kit.age ]] || { cx-backup kit check recovery-kit.age --passphrase-file phrase >/dev/null && echo "a kit"; }
+    }
+    export XDG_CACHE_HOME=$PWD/cache # it remembers that the storage had backups
+    install -D -m 644 /dev/stdin volume/rows <<<rows
+    sed -i 's|"unsaved": \[\]|"unsaved": [{"kind": "volume", "path": "'"$PWD"'/volume"}]|' remote
+    (umask 077 && echo 'a long one' >phrase)
+    renew_cluster
+    person=press_enter three_ways "caxton setup --storage $PWD/backups --passphrase-file phrase --no-websites YES" state \
+        $'settings/policies/backup.yaml\nsettings/services/data-node-1.yaml\n[null,"data-node-1"]\na kit' 'mv settings by-enter; renew_cluster'
+    diff -r by-enter settings
 }
