@@ -7,7 +7,7 @@ load pages
 
 # Pages that are read on servers, and the test that runs their commands. The guides have a check of each block: guide-blocks.bats.
 declare -gA run_elsewhere=(
-    [doc/reference/whole-host.md]=test/journeys/server-defaults.bats
+    ["doc/reference/whole-host.md"]=test/journeys/server-defaults.bats
     ["README.md"]=test/journeys/readme.bats
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
