@@ -13,8 +13,8 @@ enum { CX_RUNS_CALL_MS = 3000 };
 typedef struct cx_runs_reach {
     size_t nodes;
     bool is_majority;
-    bool is_in_time;   /* the clocks of a majority are within CX_RUN_AHEAD_MS of ours */
-    bool was_refused;  /* a node has denied the right, as when the id is that of another author */
+    bool is_in_time;  /* the clocks of a majority are within CX_RUN_AHEAD_MS of ours */
+    bool was_refused; /* a node has denied the right, as when the id is that of another author */
 } cx_runs_reach;
 
 const char *cx_runs_own_node(const cx_config *config); /* "" on a workstation */

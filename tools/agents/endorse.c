@@ -254,7 +254,8 @@ static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command agents_endorse = {
     .name = "endorse",
-    .summary = "sign the specs of agents: again after a new authority, or those that 0.1.0 has stored",
+    .summary =
+        "sign the specs of agents: again after a new authority, or those that 0.1.0 has stored",
     .description =
         "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
         "is restarted. It needs the key of this host's node, and your certificate, "

@@ -65,8 +65,8 @@ static bool list_runs(cx_run *run, const void *parsed, cx_err *err)
     drop_removed(runs);
     while (json_array_size(runs) > (size_t)limit)
         json_array_remove(runs, json_array_size(runs) - 1);
-    document = json_pack("{s:O, s:b, s:b}", "runs", runs, "more", has_more, "complete",
-                         reach.is_majority);
+    document =
+        json_pack("{s:O, s:b, s:b}", "runs", runs, "more", has_more, "complete", reach.is_majority);
     if (!view_emit_list(run, document, err))
         return false;
     if (run->table && has_more)

@@ -37,7 +37,8 @@ typedef struct node_beat {
     char name[CX_ID_SIZE];
     int64_t at_ms; /* wall time */
     bool failed;
-    char author[NODE_BEAT_AUTHOR_SIZE]; /* JSON (runs/author.h); "" for a beat that 0.3.0 has stored */
+    char author
+        [NODE_BEAT_AUTHOR_SIZE]; /* JSON (runs/author.h); "" for a beat that 0.3.0 has stored */
     /* Only for the message of an alert, so a restart may forget them. "" and 0: not known. */
     char node_id[CX_ID_SIZE];
     int exit_status;

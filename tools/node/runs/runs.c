@@ -246,13 +246,13 @@ static void on_page(const json_t *answer, const cx_err *err, void *arg)
     json_array_foreach (offered, at, run)
         if (cx_run_check(run, cx_wall_ms(), &ignored))
             json_array_append_new(checked, json_deep_copy(run));
-    node_runs_ask(
-        runs, NODE_RUNS_PUT,
-        json_pack("{s:o, s:{s:s}, s:{s:s, s:o, s:I}}", "runs", checked, "teller", "node_id",
-                  runs->pulled_from, "cursor", "node_id",
-                  runs->pulled_from, "store", cx_json_text_n(store, strnlen(store, STORE_ID_MAX)),
-                  "seq", (json_int_t)cx_json_int_or_zero(answer, "seq")),
-        json_is_true(json_object_get(answer, "more")) ? on_page_stored : on_last_stored, runs);
+    node_runs_ask(runs, NODE_RUNS_PUT,
+                  json_pack("{s:o, s:{s:s}, s:{s:s, s:o, s:I}}", "runs", checked, "teller",
+                            "node_id", runs->pulled_from, "cursor", "node_id", runs->pulled_from,
+                            "store", cx_json_text_n(store, strnlen(store, STORE_ID_MAX)), "seq",
+                            (json_int_t)cx_json_int_or_zero(answer, "seq")),
+                  json_is_true(json_object_get(answer, "more")) ? on_page_stored : on_last_stored,
+                  runs);
 }
 
 static void on_cursor(json_t *answer, const cx_err *err, void *arg)

@@ -520,8 +520,7 @@ static bool adjust_top(const struct level *top, const cx_content_entry *entry, c
 static struct level open_top(restore_job *job, restore_place *place, int source)
 {
     CX_AUTO(cx_free)
-    char *folder = restore_parent(place->path),
-         *above = cx_path_join(folder, "..");
+    char *folder = restore_parent(place->path), *above = cx_path_join(folder, "..");
     CX_AUTO(cx_fd_close) int parent = open(above, O_PATH | O_CLOEXEC);
 
     return (struct level){.job = job,

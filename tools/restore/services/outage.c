@@ -105,7 +105,8 @@ bool restore_outage_open(restore_outage *outage, const char *id, const char *com
     json_array_foreach (notes, at, note) {
         const bool is_same = has_command(note, command);
 
-        if (!is_same && !(covers != NULL ? covers(note, arg) : cx_json_has_text(note, "id", id)))
+        if (!is_same &&
+            !(covers != NULL ? covers(note, arg) : cx_json_has_text(note, "id", id ?: "")))
             continue;
         if (json_is_true(json_object_get(note, "is_at_work")))
             return cx_fail(err, CX_BUSY, "another restore is at work");

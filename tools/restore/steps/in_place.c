@@ -380,7 +380,8 @@ static bool switch_parts(struct restore *restore, cx_err *err)
                                                       : switch_files(restore, part, err));
         if (restore->is_down && !part->job.is_whole)
             return restore_outage_fail(outage, i > 0 || part->job.has_changed, err);
-        ended_ns = part->job.swapped_ns ?: ended_ns;
+        if (part->job.swapped_ns != 0)
+            ended_ns = part->job.swapped_ns;
     }
     if (!restore->images.has_switched && !restore_images_switch(&restore->images, err))
         return restore_outage_fail(outage, true, err);

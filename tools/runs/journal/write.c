@@ -50,8 +50,7 @@ static bool send_to_cluster(const char *config_path, const char *directory)
 
     return cx_api_start(config_path, &config, &api, &ignored) &&
            journal_sign(api, directory, &run, &ignored) &&
-           journal_send(api, run, CX_RUNS_CALL_MS, &reach, &ignored) &&
-           reach.is_majority;
+           journal_send(api, run, CX_RUNS_CALL_MS, &reach, &ignored) && reach.is_majority;
 }
 
 /* A run goes on when the cluster can't keep it, as its directory has all that this host needs. Returns a remark, or "". */
