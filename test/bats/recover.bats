@@ -59,13 +59,14 @@ revoke_eve() {
     jq -r --argjson dry false -f "$CX_ROOT/libexec/lib/recover/page.jq" <<<"${lines[-1]}" | grep "Delete the kit"
 }
 
-# lose_only_host: keeps the storage as it is then, for `lose_again HOST`.
+# lose_only_host [LAST COMMAND]: keeps the storage as it is then, for `lose_again HOST`.
 lose_only_host() {
     make_cluster 1
     make_kit
     back_up old/node-1
-    lose old/node-1
     stop_daemon ca
+    "$@"
+    lose old/node-1
     cp -a storage storage.kept
 }
 
@@ -75,8 +76,8 @@ lose_again() {
     cp -a storage.kept storage
 }
 
-# describe_recovery HOST: prints what the host has of its data, its settings, its CA and an owner's certificate; and any other file in
-# an empty host.
+# describe_recovery HOST: prints what the host has of its data, its settings, its CA and an owner's certificate. For a host that is
+# no node, it lists all files there and in the storage.
 describe_recovery() {
     if [[ ! -e $1/etc/config.yaml ]]; then
         find "$1" srv storage -type f 2>/dev/null | sort
@@ -112,6 +113,24 @@ node-1'
     unattended "$command"
     assert_output --partial "unusual values: data_dir"
     questions=2 three_ways "$command YES" 'describe_recovery old/node-1' "$recovered" "lose_again old/node-1; mkdir -p $host/home"
+}
+
+# bats test_tags=long
+@test "in three ways: a recovery takes the older backups, if only the node vouches for the key of the newer ones" {
+    local words
+    back_up_with_new_key() {
+        rm "$(on old/node-1 cx-config get ca_dir --raw)/ca.key" old/node-1/etc/backup/{sign.*,recorded-keys.json}
+        sed -i /^ca_url/d old/node-1/etc/config.yaml
+        on old/node-1 cx-backup keygen --quiet
+        run -1 on old/node-1 cx-backup records # the storage has a record of the first key
+        echo newer >srv/shop-1/rows
+        back_up old/node-1
+    }
+    lose_only_host back_up_with_new_key
+    recover_words new/node-1 21
+    unattended "${words[*]@Q}"
+    assert_output --partial "Go on with the older backups?"
+    questions=2 three_ways "${words[*]@Q} YES" 'describe_recovery new/node-1' "$recovered" 'lose_again new/node-1; mkdir -p new/node-1/home'
 }
 
 @test "an owner's certificate that stayed on the lost host ends with its renewed copies, and each other owner has a command that ends it" {
