@@ -272,6 +272,7 @@ assert_left_on_node_1() {
 # The file is what `cx-ca list --all` has printed after the test above, with the programs of 0.6.0.
 @test "bootstrap: the records of 0.6.0 show that, too" {
     local records=$CX_ROOT/test/vectors/ca-records-0.6.0.json
+    # shellcheck disable=SC2094 # both only read it
     assert_left_on_node_1 "$(jq -r '.certificates[] | select(.owner and .name != "eve").serial' "$records")" <"$records"
 }
 

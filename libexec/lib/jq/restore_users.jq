@@ -72,8 +72,8 @@ def container_servers($facts):
 
 # Gives {kind, names, container} for each server that may have the replaced databases. One on the host has no container.
 def replaced_servers($facts; $question):
-    ($question | select(.databases != []) | {names: .databases, kind: ([.units[] | server_kind] | if . == [] then "postgresql", "mariadb" else .[] end)}),
-    ($question | select(.container_databases != []) | ([.units[] | capture("^compose-project@(?<name>[^.]+)").name][0]) as $project
+    ($question | select(.databases != []) | {names: .databases, kind: ([.units[]? | server_kind] | if . == [] then "postgresql", "mariadb" else .[] end)}),
+    ($question | select(.container_databases != []) | ([.units[]? | capture("^compose-project@(?<name>[^.]+)").name][0]) as $project
      | container_servers($facts) | select(.container | project_of == $project) | .names = $question.container_databases);
 
 def is_replaced_whole($facts; $question; $kind; $id):
