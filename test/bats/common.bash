@@ -65,7 +65,7 @@ share_programs() {
 # add_yes: copies lines of a page or a hint, and gives --yes to each procedure that would ask. A test has no terminal.
 add_yes() {
     local words='rolling-(restart|run|upgrade)|security (rotate-ca|rotate-certs|move-ca)|remove-node|reset|service discover'
-    words+='|maintenance (mode enter|patch|schedule)|recover --take-over|move --(hand-over|undo)'
+    words+='|maintenance (mode enter|patch|schedule)|recover|move --(hand-over|undo)'
     sed -E "s/caxton ($words)\b/& --yes/g"
 }
 
