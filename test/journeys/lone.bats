@@ -29,6 +29,11 @@ list_listeners() {
     on "$1" ss -Hlntup | awk '/"cx-/ {print $5}' | sort -u | paste -sd ' '
 }
 
+# listens_at NAME ADDRESSES: the node of a drill has a port of its own for some seconds.
+listens_at() {
+    assert_equal "$(list_listeners "$1")" "$2"
+}
+
 describe_host() {
     on node-1 bash -c 'find /etc /var/lib/caxton* /home/ops/.config/caxton ! -name "*-" | sort; cat /etc/{group,default/cx,caxton/backup/*}
         systemctl list-units --plain --no-legend --state active,failed "cx*" "caxton*"; pgrep -l "^cx-" || true' 2>&1
@@ -64,7 +69,7 @@ describe_host() {
     validate_schema setup-cluster
     assert_json '[.changed, .problems, (.checks[] | select(.name == "recoverable").status)]' '[true,[],"ok"]'
     refute_regex "$output$stderr" cxj1
-    assert_equal "$(list_listeners node-1)" "$(echo 127.0.0.1:{7946,7948,7949,9180,9181})"
+    wait_until 120 listens_at node-1 "$(echo 127.0.0.1:{7946,7948,7949,9180,9181})"
     assert_equal "$(on node-1 awk '$5 ~ /:(794[689]|918.)$/ {sub(/:[0-9]+$/, "", $5); print $5}' /run/listeners | sort -u)" 127.0.0.1
     run as_user node-1 'ssh -n -o StrictHostKeyChecking=no -i backup-key backups@10.0.0.9 id'
     assert_output --partial "sftp connections only"
@@ -79,7 +84,7 @@ describe_host() {
     as_user node-2 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --yes' >&2
 
     assert_equal "$(<"$MACHINES/node-2/srv/files/note")" precious
-    assert_equal "$(list_listeners node-2)" "$(echo 127.0.0.1:{7946,7948,7949,9180,9181})"
+    wait_until 120 listens_at node-2 "$(echo 127.0.0.1:{7946,7948,7949,9180,9181})"
 }
 
 @test "lone: a second host joins by the guide, takes the same port, and renews its certificate" {
@@ -92,7 +97,7 @@ describe_host() {
     as_user node-3 "$(jq -r 'select(.step == "invite").detail.command' <<<"$output")" >&2
 
     assert_equal "$(on node-2 cx-gossip members --status alive --json | jq .count)" 2
-    assert_equal "$(list_listeners node-3)" "$(echo 0.0.0.0:{7946,7948,9181} 127.0.0.1:9180)"
+    wait_until 120 listens_at node-3 "$(echo 0.0.0.0:{7946,7948,9181} 127.0.0.1:9180)"
     on node-2 cx-ca issue --node-id node-3 --validity 29d --output /root/short >&2
     cp "$MACHINES"/node-2/root/short/node.{key,crt} "${certificate%/*}"
     on node-3 systemctl start cx-renew.service # as the timer does
@@ -120,7 +125,7 @@ describe_host() {
 
     for name in node-{4,5}; do as_user "$name" 'sudo caxton setup --yes' >&2; done
 
-    assert_equal "$(list_listeners node-4)" "$(echo 127.0.0.1:{7946,8080,8443,9180,9181})"
+    wait_until 120 listens_at node-4 "$(echo 127.0.0.1:{7946,8080,8443,9180,9181})"
     assert_equal "$(on node-4 cx-ca token list --json | jq -c .tokens)" '[]'
-    assert_equal "$(list_listeners node-5)" "$(echo 0.0.0.0:{7946,8080,8443,9181} 127.0.0.1:9180)"
+    wait_until 120 listens_at node-5 "$(echo 0.0.0.0:{7946,8080,8443,9181} 127.0.0.1:9180)"
 }
