@@ -145,7 +145,7 @@ confirm_files() {
         [[ $name != @(services/*|elsewhere/etc/default/cx|elsewhere/etc/systemd/*) ]] ||
             LC_ALL=C sed '/^ *#/d; /^$/d; s/[^[:print:]]/?/g; s/^/      /' "$old_host/config/$name" >&2
     done
-    ! $is_asked || ask "Restore them? To read them first, look into $old_host/config. [y/N] "
+    if $is_asked; then ask "Restore them? To read them first, look into $old_host/config. [y/N] "; fi
     if ${option[yes]} || [[ $reply == [yY]* ]]; then
         put_files "${doubtful[@]}"
     else

@@ -81,7 +81,9 @@ look_at_rest() {
     if is_other_cpu; then name_packages_for_cpu; fi
     if wants_same_name; then option[same_name]=true; fi
     if wants_new_address; then
-        ! ${option[no_new_address]} || give_up exists "--no-new-address: the settings have got this host's address already" "begin again on an empty host"
+        if ${option[no_new_address]}; then
+            give_up exists "--no-new-address: the settings have got this host's address already" "begin again on an empty host"
+        fi
         option[new_address]=true
     fi
     if ${option[data_only]}; then
