@@ -28,6 +28,14 @@ add_kernel() {
     on node-1 install -D -m 600 /root/visitor.pub /root/.ssh/authorized_keys
 }
 
+# add_kernel_users: in a copy, AppArmor and chrony would change the server's own kernel. They start only in the virtual machine.
+add_kernel_users() {
+    on node-1 install /dev/stdin /usr/sbin/policy-rc.d <<<$'#!/bin/sh\nexit 101'
+    on node-1 env DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends apparmor chrony mmdebstrap e2fsprogs
+    on node-1 rm /usr/sbin/policy-rc.d
+    on node-1 sed -i 's/^pool .*/local stratum 10/' /etc/chrony/chrony.conf
+}
+
 # make_image: of twice the size of the files. No timer of cx runs there, so that the figures are the rehearsal's own.
 make_image() {
     local disk=$MACHINES/node-1/ mebibytes
@@ -43,7 +51,7 @@ setup_file() {
     begin_servers
     export PARTS=wordpress seen
     begin_story emulated
-    { build_parts && add_shop && add_kernel && set_up_unasked && make_image; } >"$seen/build.log"
+    { build_parts && add_shop && add_kernel_users && add_kernel && set_up_unasked && make_image; } >"$seen/build.log"
     outside bash -ec 'ip tuntap add emulated mode tap && ip link set emulated master switch up'
 }
 
@@ -54,14 +62,15 @@ on_server() {
 # boot_server MEBIBYTES: with one CPU. Each boot begins with the same disk. At random addresses, qemu would translate each program anew at each start.
 boot_server() {
     TMPDIR=$BATS_TEST_TMPDIR start_outside server qemu-system-x86_64 -accel tcg -cpu qemu64 -m "$1" -nodefaults -display none -serial "file:$seen/$1.console" \
-        -kernel "$BATS_FILE_TMPDIR/kernel" -append 'root=/dev/nvme0n1 rootwait rw console=ttyS0 net.ifnames=0 mitigations=off norandmaps' \
+        -kernel "$BATS_FILE_TMPDIR/kernel" -append 'root=/dev/nvme0n1 rootwait rw console=ttyS0 net.ifnames=0 mitigations=off init_on_alloc=0 norandmaps' \
         -drive "file=$BATS_FILE_TMPDIR/disk,format=raw,if=none,id=disk,snapshot=on" -device nvme,drive=disk,serial=1 -device virtio-rng-pci \
         -netdev tap,id=card,ifname=emulated,script=no -device virtio-net-pci,netdev=card,mac=02:00:00:00:00:01,romfile=
     wait_until 1200 on_server 'systemctl is-active --quiet multi-user.target mariadb apache2 cx-service-checks && curl -fs localhost/order.php?number=$RANDOM'
 }
 
 list_live_programs() {
-    on_server 'systemctl show --property Id,MainPID,NRestarts mariadb apache2 cron cx-node cx-service-checks cx-health-watch'
+    on_server 'systemctl show --property Id,MainPID,NRestarts mariadb apache2 chrony cron cx-node cx-service-checks cx-health-watch
+        sort /sys/kernel/security/apparmor/profiles'
 }
 
 # rehearse_beside_client MEBIBYTES: sets output to the result.
