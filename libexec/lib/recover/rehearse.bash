@@ -59,9 +59,12 @@ start_copy_unit() {
         --property "ExecStopPost=$lib/host-copy remove" "$lib/host-copy" run "$scratch" 2>/dev/null
 }
 
-# await_copy: false, with $scratch/reason, if this host can't run one.
+# await_copy: false, with $scratch/reason, if this host can't run one. The copy gets only the CPU time that nobody else wants, so
+# the long wait for its files asks systemd nothing.
 await_copy() {
-    if ! poll 3600 has_copy_started || is_copy_gone; then
+    local deadline=$((SECONDS + 3600))
+    while [[ ! -s $scratch/copy && -d /sys/fs/cgroup/$copy_unit ]] && ((SECONDS < deadline)); do sleep 1; done
+    if ! poll "$timeout" has_copy_started || is_copy_gone; then
         echo "this host can't run an isolated copy: $({ grep -m 2 '^E: ' "$scratch/copy.log" || tail -n 2 "$scratch/copy.log"; } | paste -sd ' ')" >"$scratch/reason"
         return 1
     fi

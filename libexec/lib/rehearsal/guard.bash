@@ -138,7 +138,7 @@ find_reason_to_end() {
     ((SECONDS < longest_hours * 3600)) || echo "it did not end within $longest_hours hours"
 }
 
-# guard_host: ends with the command, too. A look that fails must not end it.
+# guard_host: ends with the command, too. A look that fails must not end it. Each look takes its CPU time from the copy.
 guard_host() {
     local reason
     close_inherited
@@ -149,7 +149,7 @@ guard_host() {
             return
         fi
         offer_copy_to_killer || true
-        sleep 2
+        sleep 5
     done
 }
 
@@ -172,5 +172,6 @@ end_guard() {
 # forget_keys_after_kill: no trap runs after kill -9. This process has a session of its own, so a kill of the whole job misses it.
 forget_keys_after_kill() (
     close_inherited
-    setsid --fork sh -c 'while [ -e "$1/pid" ] && grep -qs "^State:.[^ZX]" "/proc/$0/status"; do sleep 0.5; done; rm -rf "$1"' $$ "$scratch" </dev/null &>/dev/null
+    setsid --fork sh -c 'while [ -e "$1/pid" ] && read -r stat <"/proc/$0/stat" && [ "${stat##*) [ZX] }" = "$stat" ]; do sleep 1; done; rm -rf "$1"' \
+        $$ "$scratch" </dev/null &>/dev/null
 )
