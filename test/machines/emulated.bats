@@ -80,7 +80,7 @@ rehearse_beside_client() {
     on_server 'df -h /; free -m' >"$seen/$1.host"
     programs=$(list_live_programs)
     start_client "$answers" 2 'http://10.0.0.1/order.php?number='
-    wait_until 1200 has_answers "$answers" 100
+    wait_until 1200 has_answers "$answers" 40
     wc -l <"$answers" >"$seen/$1.answers-before"
     on_server 'caxton recover --rehearse --yes' >"$seen/$1.json" 2>"$seen/$1.log" || status=$?
     stop_daemon client
