@@ -91,6 +91,12 @@ guarded() {
     assert_output ""
 }
 
+@test "a second rehearsal is refused from the first one's start, but not after its end" {
+    run -0 guarded 'claim_rehearsal claim; (claim_rehearsal claim) || echo refused'
+    assert_output refused
+    guarded 'claim_rehearsal claim'
+}
+
 @test "the keys leave the memory after kill -9" {
     run -137 guarded 'echo "$scratch" >place; forget_keys_after_kill; kill -9 $$'
     wait_until 60 test ! -e "$(<place)"

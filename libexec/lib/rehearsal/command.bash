@@ -28,6 +28,15 @@ is_node_here() {
     return 1
 }
 
+# claim_rehearsal FILE: false if another command has. A lock would last in the programs that a killed one has left running.
+claim_rehearsal() {
+    local status=1
+    lock_file 8 "$1" 10 || return
+    if ! read_pid "$1" >/dev/null; then write_pid "$1" && status=0; fi
+    exec 8>&-
+    return "$status"
+}
+
 need_fit_host() {
     ((EUID == 0)) || give_up permission "only root can rehearse a recovery" "sudo caxton recover, with the same options"
     if is_own_rehearsal; then
@@ -41,7 +50,9 @@ need_fit_host() {
     [[ -d /run/systemd/system && -e /sys/fs/cgroup/cgroup.controllers ]] ||
         give_up unavailable "a rehearsal needs systemd and control groups of version 2, to keep its services from other hosts" \
             "rehearse on a virtual machine with Debian"
-    poll 5 is_copy_gone || give_up busy "another rehearsal is running on this host" "wait for it, or: sudo systemctl stop $copy_unit"
+    if ! claim_rehearsal /run/caxton-rehearsal.pid || ! poll 5 is_copy_gone; then
+        give_up busy "another rehearsal is running on this host" "wait for it, or: sudo systemctl stop $copy_unit"
+    fi
 }
 
 # stop_rehearsal REASON: it counts as not tried. Always false.
