@@ -190,7 +190,10 @@ rehearse() {
     trap 'exit 129' HUP
     if ${option[if_due]}; then note_timed_start; fi
     touch "$scratch"/{copy.out,copy.errors,stopped}
-    if may_begin && can_open_ca_key && gather_handed_files && back_up_first && at_lowest_priority plan_room && install_programs && may_begin; then run_copy || true; fi
+    if may_begin && can_open_ca_key && gather_handed_files && back_up_first && tick "measure what the copy needs" &&
+        at_lowest_priority plan_room && install_programs && may_begin; then
+        run_copy || true
+    fi
     end_guard
     keep_evidence
     tick "remove the copy"

@@ -54,7 +54,6 @@ as_size() { echo "$(numfmt --to si "$1")B"; }
 # plan_room: writes $scratch/room.json. False if the rehearsal must not begin.
 plan_room() {
     local needs disk needed_bytes limit_bytes is_own=true words=() directory=${copy_changes%/*}
-    tick "measure what the copy needs"
     if ! needs=$(tool measure_for_bare_system 2>/dev/null); then
         # On a spare host, the kit or --node-id may be wrong. verdict.jq tells that from an outage.
         if is_own_rehearsal || ! grep '^{"error"' "$scratch/stderr" >"$scratch/copy.errors"; then stop_rehearsal "$(<"$scratch/reason")"; fi
