@@ -46,22 +46,10 @@ ask_about_rehearsals() {
     fi
 }
 
-# forget_bad_rehearsal: a host that can rehearse no more would stay "not recoverable" for ever.
-forget_bad_rehearsal() {
-    local record
-    record=$(cx-config get data_dir --raw)-services/rehearsal.json
-    [[ -e $record ]] && ! jq -en 'input | .format == 1 and .last.verdict == "came back" and .untried == null' "$record" &>/dev/null || return 0
-    changed=true
-    ! is_dry_run || return 0
-    rm "$record"
-    tell "The last rehearsal has not come back, and the status no longer says so."
-}
-
 # save_rehearsal_choice: before the settings change, since that makes the timers.
 save_rehearsal_choice() {
     local text="{\"format\": 1, \"monthly\": $wants_rehearsals}"
     [[ -n $wants_rehearsals ]] || return 0
-    if ${option[no_rehearse]}; then forget_bad_rehearsal; fi
     ! cmp -s "$(rehearsal_choice_file)" - <<<"$text" || return 0
     changed=true
     write_file "$(rehearsal_choice_file)" 0644 <<<"$text"

@@ -383,7 +383,7 @@ static void add_plain_text(cx_buffer *out, const char *text)
         cx_buffer_addf(out, "%c", *text == '`' ? '\'' : *text);
 }
 
-/* Only a later rehearsal that was tried ends this reason, or the choice to do without rehearsals. */
+/* Only a later rehearsal that was tried ends this reason. */
 static void judge_rehearsal(struct inquiry *inquiry)
 {
     const json_t *rehearsal = json_object_get(inquiry->facts, "rehearsal");
