@@ -58,6 +58,7 @@ broken='add_missing "unit app.service" "it ran on the lost host, and does not ru
     assert_result '[.verdict, .missing[].what, (tostring | test("lost.host"))]' '["differs","unit app.service",false]'
     assert_equal "$(stat -c %a "$record" "$(jq -r .log <<<"$output")" | xargs)" "644 600"
     assert_json '.missing[0].reason | test("no way to postgres")' true
+    assert_regex "$(head -n 1 "$(jq -r .log <<<"$output")")" '^unit app.service: .*no way to postgres'
     assert_equal "$(grep -c 'unit app.service' "$record") $(grep -c secret "$record")" "1 0"
 
     run -69 rehearse "$broken; finish; has_copy_room() { false; }"

@@ -3,7 +3,7 @@
 # A server that rehearses itself keeps two files in DATA_DIR-services. No backup has them, since they say nothing of a new host:
 #
 #   rehearsal.json   the record, which the status shows (record.jq)
-#   rehearsal.log    the journal of the copy and all that its recovery has said, while the last rehearsal differs
+#   rehearsal.log    what is missing, all that the recovery has said, and the journal of the copy, while the last rehearsal differs
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
@@ -80,11 +80,11 @@ judge_rehearsal() {
 
 # keep_log: completes the result on stdin. The log may have secrets.
 keep_log() {
-    local file
-    file=$(find_rehearsal_file log)
+    local file result
+    file=$(find_rehearsal_file log) result=$(cat)
     (umask 022 && mkdir -p "${file%/*}")
-    install -m 0600 "$scratch/rehearsal.log" "$file"
-    jq -c --arg file "$file" '.log = $file'
+    jq -r '.missing[] | "\(.what): \(.reason)"' <<<"$result" | cat - "$scratch/rehearsal.log" | install -m 0600 /dev/stdin "$file"
+    jq -c --arg file "$file" '.log = $file' <<<"$result"
 }
 
 # write_rehearsal_record RESULT

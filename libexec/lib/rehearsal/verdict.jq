@@ -37,4 +37,5 @@ def needs_storage: .what | test("^(unit|container|port|site|check|package|image|
   elif $dry and (.is_cut_short | not) then .
   elif .missing == [] then . + {verdict: "came back", may_be_outage: $has_lost_data}
   else . + {verdict: "differs", reason: "these did not come back: \(.missing | map(.what) | unique | join(", "))", may_be_outage: $has_lost_data} end
+| if $is_own then .missing[].command |= sub(", make a backup there, and "; ", and ") else . end # it makes that by itself
 | del(.obstacle, .is_cut_short, (.node_id | nulls))

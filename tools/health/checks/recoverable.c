@@ -407,8 +407,8 @@ static void judge_rehearsal(struct inquiry *inquiry)
     }
     if (unnamed > 0)
         cx_buffer_addf(&text, " and %lld more", (long long)unnamed);
-    cx_buffer_add_text(&text, ": fix that, then run " REHEARSE
-                              ", which gives the errors, and can accept a loss");
+    cx_buffer_add_text(&text, ": /var/lib/caxton-services/rehearsal.log begins with the errors. "
+                              "Fix them, then run " REHEARSE);
     add_reason(inquiry, "rehearsal", cx_buffer_take_text(&text));
 }
 
