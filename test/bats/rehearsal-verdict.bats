@@ -84,13 +84,14 @@ broken='add_missing "unit app.service" "it ran on the lost host, and does not ru
     assert_result '.missing[0].accept' null
 }
 
-@test "verdict: a step that fails differs, unless the storage is away, the disk is full, or nothing says why" {
+@test "verdict: a step that fails differs, unless the storage is away, the disk is full, an answer is late, or nothing says why" {
     local step='echo "{\"step\": \"restore_data\", \"status\": \"failed\", \"detail\": \"bad\"}" >"$scratch/copy.out"'
     run -1 rehearse "$step"
     assert_result '.missing | map([.what, .reason, .accept])' '[["step restore_data","bad",null]]'
     run -69 rehearse "$step; name_outage() { echo away; }"
     assert_result .reason away
     run -69 rehearse "$step; echo 'write: No space left on device' >\"\$scratch/copy.errors\""
+    run -69 rehearse "${step/bad/the CA at 127.0.0.1:8443: no answer within 1946ms}"
     run -69 rehearse :
     run -1 rehearse '(give_up permission "the kit does not open the backups") 2>"$scratch/copy.errors" || true'
     run -69 rehearse '(give_up unavailable "no answer") 2>"$scratch/copy.errors" || true'

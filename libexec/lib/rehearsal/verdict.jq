@@ -14,12 +14,16 @@ def documents: lines | map(fromjson? | objects);
 
 def failure($step; $reason): {missing: [{what: "step \($step)", $reason, command: "fix the cause, and rehearse again"}], is_cut_short: true};
 
+# On a busy server, even the copy's own CA may be late. A step's record has no code of its error, so these are the words of lib/http.
+def is_late_answer: test(": no answer within [0-9]");
+
 # Only the first steps refuse. They find out whether the storage answers, and whether the room will do.
 def read_end:
     ($out | documents) as $records | ($errors | documents | map(.error | objects) | last) as $error
     | first(
         ($records[] | select(.phase == "result") | del(.time, .run_id, .phase, .step, .status, .detail)),
-        ($records[] | select(.status == "failed") | failure(.step; .detail | tostring)),
+        ($records[] | select(.status == "failed") | (.detail | tostring) as $reason
+         | if $reason | is_late_answer then {obstacle: "the step \(.step) got no answer in time: \($reason)"} else failure(.step; $reason) end),
         ($error | values
          | if .code | IN("unavailable", "timeout", "busy", "cant_create") then {obstacle: .message}
            elif .code == "usage" or ($is_own | not) then {refusal: .}
