@@ -64,7 +64,7 @@ start_copy_unit() {
 await_copy() {
     local deadline=$((SECONDS + 3600))
     while [[ ! -s $scratch/copy && -d /sys/fs/cgroup/$copy_unit ]] && ((SECONDS < deadline)); do sleep 1; done
-    if ! poll "$timeout" has_copy_started || is_copy_gone; then
+    if ! poll $((deadline - SECONDS)) has_copy_started || is_copy_gone; then
         echo "this host can't run an isolated copy: $({ grep -m 2 '^E: ' "$scratch/copy.log" || tail -n 2 "$scratch/copy.log"; } | paste -sd ' ')" >"$scratch/reason"
         return 1
     fi
