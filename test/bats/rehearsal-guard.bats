@@ -19,7 +19,7 @@ have_memory() { printf 'MemTotal: %d kB\nMemFree: 1 kB\nMemAvailable: %d kB\n' $
 # have_checks STATE STATUS: of the service shop. Another one has always failed.
 have_checks() {
     jq -n --arg state "$1" --arg status "$2" '{services: [{service: "old", state: "active", checks: [{name: "unit", status: "critical"}]},
-        {service: "broken", error: {}}, {service: "shop", $state, checks: [{name: "page", $status}]}]}' >run-services/results.json
+        {service: "broken", error: {}}, {service: "shop", $state, checks: [{name: "page", $status, message: "HTTP 502"}]}]}' >run-services/results.json
 }
 
 have_stall() { echo "$2 avg10=0.00 avg60=$3 avg300=0.00 total=1" >"groups/$1"; }
@@ -70,7 +70,7 @@ guarded() {
         "echo 1 >kills|needs more memory" \
         "have_stall caxton-rehearsal.service/cpu.pressure full 99.00|too busy" \
         "echo 93% >disk|short of space" \
-        "have_checks active critical|shop.page began to fail" \
+        "have_checks active critical|shop.page began to fail: HTTP 502" \
         "write_pid runs/20270108T161200Z-rolling-upgrade-0a1b/pid|first: rolling-upgrade" \
         "echo 7 /usr/bin/dpkg --status-fd 9 --unpack a.deb >programs|installation of packages" \
         "SECONDS=50000|within 12 hours"; do

@@ -83,13 +83,15 @@ find_full_disk() {
     df --output=pcent "${copy_changes%/*/*}" | awk '$1 + 0 > 90 {print "the disk got short of space: " $1 " of it was used"}'
 }
 
-# list_failing_checks: prints a JSON array. A backup may pause a service.
+# list_failing_checks: prints their messages by their names, as JSON. A backup may pause a service.
 list_failing_checks() {
-    jq -c '[.services[] | select(.state == "active") | "\(.service).\(.checks[]? | select(.status == "critical").name)"]' "$guarded_results" 2>/dev/null || echo '[]'
+    jq -c '[.services[] | select(.state == "active") | .service as $service | .checks[]? | select(.status == "critical")
+        | {"\($service).\(.name)": (.message // "")}] | add // {}' "$guarded_results" 2>/dev/null || echo '{}'
 }
 
 find_new_failure() {
-    list_failing_checks | jq -r --argjson before "$first_failures" '. - $before | first // empty | "the live check \(.) began to fail"'
+    list_failing_checks | jq -r --argjson before "$first_failures" '
+        first(to_entries[] | select(.key | in($before) | not)) | "the live check \(.key) began to fail: \(.value[:200])"'
 }
 
 # find_other_work: it needs the disk and the memory, and it changes what the copy is compared with.
