@@ -291,7 +291,7 @@ static void complete_countersignature(const sync_run *run, const settings_versio
         return;
     if ((run->ca_url != NULL || json_object_get(state, "ca_error") == NULL) &&
         settings_trust_countersign(config, run->ca_url, ca,
-                                   json_object_get(current->package, "order"), own, &from_ca,
+                                   json_object_get(current->package, "order"), own, false, &from_ca,
                                    &ignored))
         follow_adopt_countersignature(run->request, from_ca);
     for (size_t i = 0; from_ca == NULL && i < run->nodes.count; i++)

@@ -134,14 +134,14 @@ static bool countersign(const settings_survey *survey, settings_version *version
     const json_t *order = json_object_get(version->package, "order");
     json_t *countersignature = NULL;
     bool is_signed = settings_trust_countersign(survey->config, NULL, survey->ca, order, NULL,
-                                                &countersignature, err);
+                                                is_needed, &countersignature, err);
 
     api_ca_urls(survey->config, &urls);
     for (size_t i = 1; i < urls.count && !is_signed && !api_is_answer_of_ca(err); i++) {
         cx_err failure = {0};
 
         is_signed = settings_trust_countersign(survey->config, urls.items[i], survey->ca, order,
-                                               NULL, &countersignature, &failure);
+                                               NULL, is_needed, &countersignature, &failure);
         if (is_signed)
             cx_remark(survey->run, "the CA has moved: set ca_url in %s to %s", survey->config->path,
                       urls.items[i]);

@@ -16,7 +16,8 @@
 #include "pki/crl.h"
 #include "pki/peer.h"
 
-enum { ASK_MS = 2000, PAUSE_MS = 30000, LOCK_MS = 10000, ADDRESSES_MAX = 256, NOTE_MAX = 4096 };
+enum { ASK_MS = 2000, PAUSE_MS = 30000, LOCK_MS = 10000, NEEDED_MS = 20000 };
+enum { ADDRESSES_MAX = 256, NOTE_MAX = 4096 };
 
 static const char HTTPS[] = "https://";
 static const char FOUND_URL[] = "ca_url", FAILURE[] = "trust/failure.json", LOCK[] = "trust/.lock";
@@ -416,7 +417,7 @@ bool settings_trust_refresh(const cx_config *config, const settings_ca_search *s
 }
 
 bool settings_trust_countersign(const cx_config *config, const char *url, const char *ca_file,
-                                const json_t *order, const json_t *earlier,
+                                const json_t *order, const json_t *earlier, bool is_needed,
                                 json_t **countersignature, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list urls = {0};
@@ -431,7 +432,7 @@ bool settings_trust_countersign(const cx_config *config, const char *url, const 
 
     const cx_peer ca = {tls, CX_CA_SERVER_NAME, urls.items[0] + strlen(HTTPS), "/countersign"};
 
-    if (!cx_peer_call(&ca, request, ASK_MS, &answer, err) ||
+    if (!cx_peer_call(&ca, request, is_needed ? NEEDED_MS : ASK_MS, &answer, err) ||
         !cx_order_check_countersignature(order, json_object_get(answer, "countersignature"),
                                          cx_tls_trust(tls), &who, err))
         return cx_wrap(err, "the CA at %s", urls.items[0]);

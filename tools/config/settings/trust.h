@@ -42,11 +42,11 @@ typedef struct settings_ca_search {
 CX_MUST_CHECK bool settings_trust_refresh(const cx_config *config, const settings_ca_search *search,
                                           cx_err *err);
 
-/* Asks the CA to countersign a version, within 2 s. url NULL: where this host knows the CA to be.
+/* Asks the CA to countersign a version, within 2 s, or with is_needed 20 s. url NULL: where this host knows the CA to be.
  * ca_file: the authorities by which the CA is known; it needs no pinned trust and no root. `earlier` is a
  * countersignature that the version has, or NULL. The answer is verified. PERMISSION, REVOKED,
  * CERT_EXPIRED: the CA refuses the signer. New reference. */
 CX_MUST_CHECK bool settings_trust_countersign(const cx_config *config, const char *url,
                                               const char *ca_file, const json_t *order,
-                                              const json_t *earlier, json_t **countersignature,
-                                              cx_err *err);
+                                              const json_t *earlier, bool is_needed,
+                                              json_t **countersignature, cx_err *err);
