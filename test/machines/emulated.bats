@@ -60,8 +60,9 @@ on_server() {
 }
 
 # boot_server MEBIBYTES: with one CPU. Each boot begins with the same disk. At random addresses, qemu would translate each program anew at each start.
+# The machine's clock follows its instructions, a billion a second. By the real clock it would miss time limits that no server misses.
 boot_server() {
-    TMPDIR=$BATS_TEST_TMPDIR start_outside server qemu-system-x86_64 -accel tcg -cpu qemu64 -m "$1" -nodefaults -display none -serial "file:$seen/$1.console" \
+    TMPDIR=$BATS_TEST_TMPDIR start_outside server qemu-system-x86_64 -accel tcg -icount shift=0 -cpu qemu64 -m "$1" -nodefaults -display none -serial "file:$seen/$1.console" \
         -kernel "$BATS_FILE_TMPDIR/kernel" -append 'root=/dev/nvme0n1 rootwait rw console=ttyS0 net.ifnames=0 mitigations=off init_on_alloc=0 norandmaps' \
         -drive "file=$BATS_FILE_TMPDIR/disk,format=raw,if=none,id=disk,snapshot=on" -device nvme,drive=disk,serial=1 -device virtio-rng-pci \
         -netdev tap,id=card,ifname=emulated,script=no -device virtio-net-pci,netdev=card,mac=02:00:00:00:00:01,romfile=
