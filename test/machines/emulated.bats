@@ -76,14 +76,14 @@ list_live_programs() {
 
 # rehearse_beside_client MEBIBYTES: sets output to the result.
 rehearse_beside_client() {
-    local programs status=0 answers=$seen/$1.answers
+    local programs exit_status=0 answers=$seen/$1.answers
     boot_server "$1"
     on_server 'df -h /; free -m' >"$seen/$1.host"
     programs=$(list_live_programs)
     start_client "$answers" 2 'http://10.0.0.1/order.php?number='
     wait_until 1200 has_answers "$answers" 40
     wc -l <"$answers" >"$seen/$1.answers-before"
-    on_server 'caxton recover --rehearse --yes' >"$seen/$1.json" 2>"$seen/$1.log" || status=$?
+    on_server 'caxton recover --rehearse --yes' >"$seen/$1.json" 2>"$seen/$1.log" || exit_status=$?
     stop_daemon client
 
     on_server 'journalctl --dmesg --grep "Killed process|oom-kill"' >"$seen/$1.kills" || true
@@ -93,7 +93,7 @@ rehearse_beside_client() {
     assert_equal "$(cut -d ' ' -f 1 "$answers" | grep -vxFf <(on_server 'mariadb -N wordpress -e "SELECT number FROM orders"'))" ""
     assert_equal "$(on_server 'losetup --all')" ""
     output=$(tail -n 1 "$seen/$1.json")
-    echo "# exit status $status: $(jq -c '{verdict, reason, duration_seconds, lent_bytes}' <<<"$output")" >&3
+    echo "# exit status $exit_status: $(jq -c '{verdict, reason, duration_seconds, lent_bytes}' <<<"$output")" >&3
     echo "# the slowest hundredth took $(head -n "$(<"$seen/$1.answers-before")" "$answers" | find_slowest_hundredth) s without it," \
         "and $(tail -n "+$(<"$seen/$1.answers-before")" "$answers" | find_slowest_hundredth) s beside it" >&3
 }
