@@ -24,6 +24,8 @@ enum {
     LOOK_MS = 200,        /* a signal between the look and the wait is noticed this much later */
     LOOK_OFTEN_MS = 20,
     READ_SIZE = 64 * 1024,
+    LARGE_PIPE_SIZE = 1024 * 1024,
+    FILL_MS = 1,
     STATUS_OF_SIGNAL = 128,
 };
 
@@ -41,6 +43,7 @@ struct child {
     int in, out, errors; /* our ends; -1: closed */
     size_t written;
     cx_err *err;
+    bool has_large_pipe;
     bool has_ended;
     bool is_refused; /* its output */
     bool is_interrupted;
@@ -204,6 +207,8 @@ static bool start_child(const cx_proc_spec *spec, struct child *child, cx_err *e
         return false;
     if (!pair_open(true, &out, err) || !pair_open(true, &errors, err))
         return false;
+    child->has_large_pipe =
+        spec->take != NULL && fcntl(out.ours, F_SETPIPE_SZ, LARGE_PIPE_SIZE) > 0;
     if (!spawn_process(spec, &in, &out, &errors, &child->pid, err))
         return false;
     child->pid_fd = pidfd_open(child->pid, 0); /* -1: a kernel without it, then we look often */
@@ -241,29 +246,35 @@ static void feed_child(struct child *child)
         cx_fd_close(&child->in);
 }
 
+/* Closes the pipe at its end. */
+static size_t read_block(int *fd, uint8_t block[READ_SIZE])
+{
+    const ssize_t size = read(*fd, block, READ_SIZE);
+
+    if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR))
+        cx_fd_close(fd);
+    return size > 0 ? (size_t)size : 0;
+}
+
 static void read_output(int *fd, size_t size_max, cx_buffer *buffer)
 {
     uint8_t block[READ_SIZE];
-    ssize_t size = read(*fd, block, sizeof(block));
-    size_t room = size_max - buffer->size;
+    const size_t size = read_block(fd, block), room = size_max - buffer->size;
 
-    if (size < 0 && (errno == EAGAIN || errno == EINTR))
-        return;
-    if (size <= 0)
-        cx_fd_close(fd);
-    else
-        cx_buffer_add(buffer, block, (size_t)size < room ? (size_t)size : room);
+    if (size > 0)
+        cx_buffer_add(buffer, block, size < room ? size : room);
 }
 
-/* Hands on what the command printed, which may be nothing. */
+/* Hands on what the command printed, which may be nothing. A dump program writes 4 KiB at a time, and would have to wake this process
+ * for each. So a large pipe gets a moment to fill. */
 static void pass_output(struct child *child, bool has_news)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer piece = {0};
+    uint8_t block[READ_SIZE];
+    const cx_bytes piece = {block, has_news ? read_block(&child->out, block) : 0};
 
-    if (has_news)
-        read_output(&child->out, READ_SIZE, &piece);
-    if (child->is_refused ||
-        child->spec->take(child->spec->arg, cx_buffer_bytes(&piece), child->err))
+    if (child->has_large_pipe && piece.size > 0 && piece.size < READ_SIZE)
+        (void)poll(NULL, 0, FILL_MS);
+    if (child->is_refused || child->spec->take(child->spec->arg, piece, child->err))
         return;
     child->is_refused = true;
     if (!child->has_ended)

@@ -277,13 +277,17 @@ static void report_created(const cx_run *run, const cx_config *config, const cha
     backup_report(run, config, results, !run->answer_no);
 }
 
+/* A backup of some paths, or of stdin, is a person's own. */
+static bool is_of_cluster(const struct create_options *option)
+{
+    return option->paths.count == 0 && !option->from_stdin;
+}
+
 /* Makes one backup, and notes and reports how it went. Sets run->answer_no. */
 static bool create_one(cx_run *run, const struct create_options *option, const cx_config *config,
                        const json_t *service, json_t **document, cx_err *err)
 {
     CX_AUTO(backup_content_free) backup_content content = {0};
-    /* A backup of some paths, or of stdin, is a person's own. */
-    bool is_of_cluster = option->paths.count == 0 && !option->from_stdin;
 
     if (!read_content(run, config, option, service, &content, err) ||
         !store_content(run, config, option, &content, document, err)) {
@@ -291,7 +295,7 @@ static bool create_one(cx_run *run, const struct create_options *option, const c
             note_error(run, config, option->service, &content, err);
         if (content.is_elsewhere && content.paths.count == 0)
             return option->all_names; /* among others, it is no failure */
-        if (is_of_cluster)
+        if (is_of_cluster(option))
             backup_report_error(run, config, err);
         return false;
     }
@@ -300,10 +304,8 @@ static bool create_one(cx_run *run, const struct create_options *option, const c
     /* A backup that some destinations don't have, or that lacks files, must not count as a
      * success. */
     run->answer_no = !run->dry_run && !json_is_true(json_object_get(*document, "verified"));
-    if (is_of_cluster) {
-        backup_note_unsaved(run, config);
+    if (is_of_cluster(option))
         report_created(run, config, option->service, *document);
-    }
     return true;
 }
 
@@ -361,6 +363,7 @@ static bool create_all(cx_run *run, struct create_options option, const cx_confi
     run->answer_no = !is_whole;
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    backup_note_unsaved(run, config);
     /* Unless all is saved, the timer could stop a service that this command has left alone. */
     if (has_node && !run->dry_run)
         backup_await_status(run, config, is_whole);
@@ -385,7 +388,11 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
         return backup_load_services(config, &services, err) &&
                create_all(run, *option, config, services, err);
     }
-    return create_one(run, option, config, service, &document, err) && cx_emit(run, document, err);
+    if (!create_one(run, option, config, service, &document, err))
+        return false;
+    if (is_of_cluster(option))
+        backup_note_unsaved(run, config);
+    return cx_emit(run, document, err);
 }
 
 const cx_command backup_create = {
