@@ -1,6 +1,13 @@
 # dump.bash: what the scripts for PostgreSQL, MariaDB and MySQL share.
 # shellcheck shell=bash
 
+# Cron's PATH may lack the cx-restore of this checkout or installation.
+if [[ -d ${BASH_SOURCE[0]%/*}/../../libexec ]]; then
+    export PATH=$PATH:${BASH_SOURCE[0]%/*}/../../build
+else
+    export PATH=$PATH:${BASH_SOURCE[0]%/*}/../../../bin
+fi
+
 # fail STATUS MESSAGE
 fail() {
     echo "${0##*/}: $2" >&2

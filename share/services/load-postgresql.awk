@@ -1,18 +1,16 @@
 # The filter of load-postgresql: rewrites a dump so that it destroys nothing; postgresql-dump.awk comes before it. It
 # changes only the statements about databases, roles and tablespaces. Rows, strings and bodies of functions pass unchanged.
 #
-# mode: "scratch" in a drill. version: the server's, such as 170002.
+# mode: "scratch" in a drill. version: the server's, such as 170002. settings: statements for each session.
 # prefix: of the temporary names of databases. scratch: a directory, with these files:
-#   existing     read: "ROLE name" and "TABLESPACE name" of the server, each ended by the byte 1
+#   existing     read: "ROLE name" and "TABLESPACE name" of the server, each ended by a NUL
 #   loaded.sql   written: a row for each database, with its temporary name and its own
 #   late.sql     written: changes of roles, which wait until all databases are loaded
 #   complete     written if the dump has its last line
 
 BEGIN {
-    RS = "\001"
     while ((getline line < (scratch "/existing")) > 0)
         exists[line] = 1
-    RS = "\n"
     printf "" > (scratch "/loaded.sql")
     printf "" > (scratch "/late.sql")
 }
@@ -32,6 +30,7 @@ function connect(line,    own) {
         print "CREATE DATABASE " temporary " TEMPLATE template0" (own == "template1" ? " IS_TEMPLATE true;" : ";")
     }
     print "\\connect " temporary
+    print settings
 }
 
 # The part before the first database. A new role gets its attributes at once, since some objects need an owner that has them.

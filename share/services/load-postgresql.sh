@@ -17,6 +17,7 @@ scratch=$(mktemp -d)
 prefix=cx_load_$(od -An -N4 -tx1 /dev/urandom | tr -d ' ')_
 work=${prefix}work # the session can't be in a database that gets another name
 home=""            # a database that takes connections
+client=psql
 mode=${1-}
 is_loaded=false
 suffix=${CX_SUFFIX:-$(date -u +%Y%m%dT%H%M%SZ)}
@@ -33,11 +34,20 @@ roles="SELECT rolname, format('ALTER ROLE %I WITH %sSUPERUSER %sINHERIT %sCREATE
 
 # sql DATABASE [OPTION…]: runs stdin.
 sql() {
-    psql --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 --dbname "$@"
+    "$client" --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 --dbname "$@"
 }
 
 find_home() {
     if sql postgres </dev/null 2>/dev/null; then home=postgres; else sql template1 </dev/null && home=template1; fi
+}
+
+# Debian's psql is a script that takes longer than most queries. It starts the newest client, with the place of the server.
+skip_wrapper() {
+    newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/"$client" | sort -V | tail -n 1)
+    [ "$(readlink -f "$(command -v "$client")")" = /usr/share/postgresql-common/pg_wrapper ] && [ -x "$newest" ] || return 0
+    place=$(printf '%s\n' '\echo :PORT :HOST' | sql "$home")
+    export PGPORT="${place%% *}" PGHOST="${place#* }"
+    client=$newest
 }
 
 # drop_databases PATTERN
@@ -89,18 +99,42 @@ fail_load() {
     exit "$status"
 }
 
+# Prints the settings for the sessions of a load. The switch's commit makes all earlier ones durable. Indexes get an eighth of the
+# memory that the server's host or container has to spare, and its CPUs.
+choose_settings() {
+    echo 'SET synchronous_commit = off;'
+    sql "$work" 2>/dev/null <<'SQL' || true
+SELECT format('SET %s = %s;', name, wanted) FROM pg_settings JOIN (VALUES
+    ('maintenance_work_mem', least(2 ^ 20, substring(pg_read_file('/proc/meminfo', 0, 4096) FROM 'MemAvailable: *([0-9]+)')::bigint / 8,
+        substring(pg_read_file(format('/sys/fs/cgroup%s/memory.max', substring(pg_read_file('/proc/self/cgroup', 0, 4096) FROM '(?n)^0::(.*)')), 0, 30, true)
+            FROM '[0-9]+')::bigint / 1024 / 8)::int),
+    ('max_parallel_maintenance_workers', (SELECT least(count(*) - 1, 8) FROM regexp_matches(pg_read_file('/proc/cpuinfo', 0, 100000), '^processor', 'gn')))
+) bulk (name, wanted) USING (name) WHERE wanted > setting::bigint;
+SQL
+}
+
+# Without statistics, the first queries would get bad plans. A table that can't be analyzed has its data all the same.
+analyze_databases() {
+    cut -d "'" -f 2 "$scratch/loaded.sql" | grep -x "${prefix}[0-9]*" | while read -r name; do
+        printf '%s\n' "\\connect $name" 'SET synchronous_commit = off;' \
+            "SELECT format('ANALYZE %s', oid::regclass) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'm', 'p') AND NOT relispartition \\gexec"
+    done | sql "$work" --set ON_ERROR_STOP=0 2>/dev/null || true
+}
+
 load_databases() {
-    sql "$work" --record-separator "$(printf '\001')" >"$scratch/existing" <<'SQL'
-SELECT 'ROLE ' || rolname FROM pg_roles UNION ALL SELECT 'TABLESPACE ' || spcname FROM pg_tablespace UNION ALL SELECT '';
+    sql "$work" --record-separator-zero >"$scratch/existing" <<'SQL'
+SELECT 'ROLE ' || rolname FROM pg_roles UNION ALL SELECT 'TABLESPACE ' || spcname FROM pg_tablespace;
 SQL
     version=$(sql "$work" --command 'SHOW server_version_num' </dev/null)
-    read_dump | choose_search_path | LC_ALL=C awk -v mode="$mode" -v version="$version" -v prefix="$prefix" -v scratch="$scratch" \
+    settings=$(choose_settings | tr -d '\n')
+    read_dump | split_dump | LC_ALL=C awk -v mode="$mode" -v version="$version" -v settings="$settings" -v prefix="$prefix" -v scratch="$scratch" \
         -f "$here/postgresql-dump.awk" -f "$here/load-postgresql.awk" |
         sql "$work" --output /dev/null --set VERBOSITY=verbose 2>"$scratch/errors" || fail_load
     [ -e "$scratch/complete" ] || {
         echo "The dump is not complete, or not one of pg_dumpall or of pg_dump -Fc." >&2
         return 65
     }
+    [ "$mode" = scratch ] || analyze_databases
 }
 
 # Prints the numbers of the databases that are not worth a copy: the two of PostgreSQL itself, as far as nobody has put anything into
@@ -202,6 +236,7 @@ discards_own_copies() {
 trap finish EXIT
 trap 'exit 143' HUP INT TERM
 find_home
+skip_wrapper
 kept="" side=cx_side_$(printf %s "${CX_DATABASE-}" | cksum | cut -d ' ' -f 1)
 case ${CX_STEP-} in
     look | back) kept=$(printf '%s\n' "SELECT datname FROM pg_database WHERE $(print_is_kept)" | sql "$home") ;;

@@ -1,9 +1,10 @@
-# Splits a dump of PostgreSQL into statements, as psql does. The program that is given after this one has two functions:
+# Reads what `cx-restore split` makes of a dump of PostgreSQL. The program that is given after this one has two functions:
 # pass_statement(text), and pass_line() for a comment, an empty line or a command of psql. Rows are printed unless skips_rows is set.
 #
 # is_cluster: the dump is of pg_dumpall. has_end: its last line has come. The other program counts `databases`.
 
 BEGIN {
+    RS = "\0"
     NAME = "(\"[^\"]*\")+|[^ ;\"]+"
     UNQUOTED = "^([^\"']|\"[^\"]*\")*" # the start of a statement, up to a place outside of quotes
 }
@@ -37,31 +38,14 @@ function enters_own_database(line, present) {
     return line ~ /^\\connect (template1|postgres)$/ && substr(line, 10) != present ? substr(line, 10) : ""
 }
 
-# Sets `quote` to what will end the string or name that is open at the end of text. Dumps double a quote in a string, and never
-# put a backslash before it.
-function follow_quotes(text,    at) {
-    for (;;) {
-        if (quote != "") {
-            if (!(at = index(text, quote)))
-                return
-            text = substr(text, at + length(quote))
-            quote = ""
-        }
-        if (!match(text, /['"]|--|\$([A-Za-z_][A-Za-z_0-9]*)?\$/) || substr(text, RSTART, 2) == "--")
-            return
-        quote = substr(text, RSTART, RLENGTH)
-        text = substr(text, RSTART + RLENGTH)
-    }
-}
-
 in_rows {
     if (!skips_rows)
-        print
-    in_rows = $0 != "\\."
+        printf "%s", $0
+    in_rows = $0 != ""
     next
 }
 
-statement == "" && /^(--|\\|$)/ {
+/^(--|\\|$)/ {
     if (/^-- PostgreSQL database cluster dump$/)
         is_cluster = 1
     else if (/^-- PostgreSQL database (cluster )?dump complete$/)
@@ -71,11 +55,6 @@ statement == "" && /^(--|\\|$)/ {
 }
 
 {
-    statement = statement == "" ? $0 : statement "\n" $0
-    follow_quotes($0)
-    if (quote == "" && /;$/) {
-        pass_statement(statement)
-        in_rows = statement ~ /^COPY / && statement ~ / FROM stdin;$/
-        statement = ""
-    }
+    in_rows = /^COPY / && / FROM stdin;$/
+    pass_statement($0)
 }

@@ -60,9 +60,10 @@ choose_version() {
 
 # ---- the dump on stdin
 
-# open_dump DIRECTORY: sets header and saved, the names of its servers. For a dump of PostgreSQL's own programs both are empty.
+# open_dump DIRECTORY: sets header, saved (the names of its servers) and marks (their lines, as OFFSET:LINE). For a dump of PostgreSQL's
+# own programs these are empty.
 open_dump() {
-    header="" saved=() magic=$1/magic
+    header="" saved=() marks="" magic=$1/magic
     make_dump_a_file "$1"
     dd bs=1 count=6 of="$magic" status=none
     cmp -s "$magic" <(printf -- '-- cx ') || return 0
@@ -71,6 +72,7 @@ open_dump() {
         | .mark | select(test("^[0-9a-f]+$"))' <<<"$header") || fail 65 "the dump is damaged, or of a newer release of cx"
     mapfile -t saved < <(jq -r '.servers[].name' <<<"$header")
     take_dump "$1" "-- $mark end"
+    marks=$(rewind_dump && LC_ALL=C grep -abF -- "-- $mark")
 }
 
 # saved_value SERVER FIELD [DEFAULT]
@@ -80,8 +82,12 @@ saved_value() {
 
 # print_part SERVER
 print_part() {
+    local range=()
+    if [[ -n $header ]]; then
+        read -ra range < <(awk -F : -v start="-- $mark $1" '$2 == start {from = $1; getline; size = $1 - from} END {printf "skip=%.0f count=%.0f\n", from, size}' <<<"$marks")
+    fi
     rewind_dump
-    if [[ -z $header ]]; then cat; else LC_ALL=C sed -n "\\,^-- $mark $1\$,,\${/^-- $mark\$/q; p}"; fi
+    dd bs=128K iflag=skip_bytes,count_bytes "${range[@]}" status=none
 }
 
 # load_part SERVER [scratch]: into the server that the variables of libpq choose.

@@ -4,12 +4,12 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # here
 
-# Passes the dump on stdin on, in the second try with a path.
-choose_search_path() {
+# Prints the dump on stdin for postgresql-dump.awk, in the second try with a path.
+split_dump() {
     if [ -n "${CX_WITH_SEARCH_PATH-}" ]; then
-        LC_ALL=C awk -f "$here/postgresql-dump.awk" -f "$here/search-path.awk"
+        cx-restore split | LC_ALL=C awk -f "$here/postgresql-dump.awk" -f "$here/search-path.awk" | cx-restore split
     else
-        cat
+        cx-restore split
     fi
 }
 

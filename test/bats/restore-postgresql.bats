@@ -149,6 +149,7 @@ discard_copies() {
 
     assert_equal "$(dump_of <(pg_dump shop))" "$shop"
     assert_equal "$(sql shop -c 'SHOW work_mem')" 9MB
+    assert_equal "$(sql shop -c "SELECT attname FROM pg_stats WHERE tablename = 'notes'")" line
     assert_equal "$(sql "$odd" -c 'TABLE newer' -c 'DROP TABLE newer')" 1
     assert_equal "$(sql postgres -c "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'app'" -c 'DROP DATABASE "shop ""then"""')" 3
 }
@@ -240,7 +241,8 @@ SQL
 # drill_dump: as the server's user, who can't enter the checkout.
 drill_dump() {
     cp -RT "$CX_ROOT/share/services" "$PGHOST/services"
-    as_owner env -C "$PGHOST" timeout 120 services/drill-postgresql
+    cp "$CX_BUILD/cx-restore" "$PGHOST/services"
+    as_owner env -C "$PGHOST" "PATH=$PGHOST/services:$PATH" timeout 120 services/drill-postgresql
 }
 
 # describe_dump FILE: backs that dump up as the service `store`.

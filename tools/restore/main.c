@@ -5,8 +5,8 @@
 int main(int argc, char **argv)
 {
     static const cx_command *const commands[] = {
-        &restore_plan,    &restore_run, &restore_verify, &restore_old, &restore_drill,
-        &restore_measure, NULL,
+        &restore_plan,  &restore_run,     &restore_verify, &restore_old,
+        &restore_drill, &restore_measure, &restore_split,  NULL,
     };
 
     cx_confined_serve(restore_database_jobs, argc, argv);

@@ -3,4 +3,5 @@
 
 #include "cli/cli.h"
 
-extern const cx_command restore_plan, restore_run, restore_verify, restore_old, restore_measure;
+extern const cx_command restore_plan, restore_run, restore_verify, restore_old, restore_measure,
+    restore_split;

@@ -3,6 +3,7 @@
  * A dump is a program for its server, and has real passwords and subscriptions. So the command runs in namespaces of its
  * own. A read-only mount does not stop a connection to a socket, so they show only directories without sockets. */
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -90,6 +91,7 @@ static void show_file(const char *path, cx_list *argv)
 
 static void add_sandbox(const json_t *words, const char *tmp, cx_list *argv)
 {
+    CX_AUTO(cx_free) char *self = realpath("/proc/self/exe", NULL);
     const json_t *word;
     size_t at;
 
@@ -100,6 +102,8 @@ static void add_sandbox(const json_t *words, const char *tmp, cx_list *argv)
         ADD("--ro-bind-try", system_folders[i], system_folders[i]);
     ADD("--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--tmpfs", "/dev/shm");
     ADD("--perms", "1777", "--tmpfs", "/run", "--symlink", "/run", "/var/run");
+    if (self != NULL) /* the loaders call it, and it may be installed anywhere */
+        ADD("--perms", "0755", "--dir", "/run/cx", "--ro-bind", self, "/run/cx/cx-restore");
     ADD("--bind", tmp, "/tmp", "--bind", tmp, "/var/tmp", "--chdir", "/tmp/work");
     json_array_foreach (words, at, word) {
         const char *text = json_string_value(word), *value = strstr(text, "=/");
@@ -122,7 +126,8 @@ static bool enter_sandbox(const cx_list *sandbox, const cx_user *user, const cx_
         /* With a first process that ends with the command, bwrap returns only when all processes are gone. */
         ADD("--cap-drop", "ALL", "--as-pid-1", "--", "/bin/sh", "-c", "\"$@\"; exit", "drill");
     }
-    ADD("/usr/bin/env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    ADD("/usr/bin/env", "-i",
+        "PATH=/run/cx:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         "LANG=C.UTF-8");
     for (size_t i = 0; i < env->count; i++)
         if (strchr(env->items[i], '=') != NULL)
