@@ -44,6 +44,7 @@ typedef struct cx_tar_entry {
     /* Only in listings: */
     bool has_holes;   /* among its pieces; its digest is then not the content's (see cx_hole_id) */
     bool has_changed; /* while it was read, so its content may mix two states */
+    const char *databases; /* of a dump: see repo/format/dump_list.h; NULL: no list */
 } cx_tar_entry;
 
 /* Pure. Appends the header of an entry; content of exactly entry->size bytes and the padding follow. */

@@ -27,6 +27,7 @@ typedef struct cx_record {
     uint8_t share;               /* see repo/write/reread.h; 0: none yet */
     cx_bytes attributes;         /* as in a listing */
     cx_bytes pieces;             /* of cx_piece_id */
+    const char *databases;       /* as in cx_tar_entry; not stored */
 } cx_record;
 
 typedef struct cx_records cx_records;

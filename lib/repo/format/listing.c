@@ -12,7 +12,8 @@ enum { ID_LINE_SIZE = 2 * sizeof(cx_piece_id) + 1 };
 
 /* Stored listings have these marks as extended attributes, under names that no file can have. */
 static const char changed_mark[] = "SCHILY.xattr.cx.changed",
-                  holes_mark[] = "SCHILY.xattr.cx.sparse_sha256";
+                  holes_mark[] = "SCHILY.xattr.cx.sparse_sha256",
+                  databases_mark[] = "SCHILY.xattr.cx.databases_1";
 static const uint8_t no_sha256[CX_SHA256_SIZE];
 
 static bool has_target(cx_tar_kind kind)
@@ -90,6 +91,8 @@ static void add_marks_and_attributes(const cx_tar_entry *entry, const uint8_t sh
     cx_buffer_add_text(line, ",\"attributes\":[");
     if (entry->has_changed)
         add_mark(changed_mark, "true", line);
+    if (entry->databases != NULL)
+        add_mark(databases_mark, entry->databases, line);
     if (entry->has_holes) {
         CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){sha256, CX_SHA256_SIZE});
 
@@ -129,7 +132,7 @@ void cx_listing_begin(const cx_tar_entry *entry, const uint8_t sha256[32], cx_by
     if (has_device(entry->kind))
         cx_buffer_addf(line, ",\"device\":\"%" PRIu32 ":%" PRIu32 "\"", entry->device_major,
                        entry->device_minor);
-    if (attributes.size > 0 || entry->has_changed || entry->has_holes)
+    if (attributes.size > 0 || entry->has_changed || entry->has_holes || entry->databases != NULL)
         add_marks_and_attributes(entry, sha256, attributes, line);
 }
 
@@ -232,6 +235,8 @@ static void scan_attributes(cx_scan *scan, cx_listed *listed)
             return;
         if (strcmp(key, changed_mark) == 0) {
             listed->tar.has_changed = true;
+        } else if (strcmp(key, databases_mark) == 0) {
+            listed->tar.databases = value;
         } else if (strcmp(key, holes_mark) == 0) {
             listed->tar.has_holes = true;
             scan->failed = !cx_from_hex(value, listed->sha256, sizeof listed->sha256, &ignored);

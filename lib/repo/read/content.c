@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "repo/format/dump_list.h"
 #include "repo/read/excerpt.h"
 #include "repo/read/packs_read.h"
 #include "repo/read/segments_read.h"
@@ -203,7 +204,7 @@ static bool add_listed(const cx_index_entry *from, cx_bytes pieces, const cx_pie
 {
     cx_content_index *index = arg;
     cx_tar_entry tar = from->tar;
-    const char **texts[] = {&tar.target, &tar.user, &tar.group};
+    const char **texts[] = {&tar.target, &tar.user, &tar.group, &tar.databases};
     size_t size = pieces.size;
     cx_content_entry *entry;
     struct listed *listed;
@@ -229,6 +230,18 @@ static bool add_listed(const cx_index_entry *from, cx_bytes pieces, const cx_pie
     entry->pieces = (const cx_piece_id *)listed->rest;
     entry->piece_count = pieces.size / sizeof(cx_piece_id);
     return true;
+}
+
+void cx_content_narrow_dump(cx_content_entry *dump, const char *database)
+{
+    struct listed *listed = (struct listed *)dump->listed;
+
+    if (listed == NULL || listed->tar.databases == NULL)
+        return;
+    cx_dump_list_narrow(CX_TAKE(listed->tar.databases), database, (cx_piece_id *)listed->rest,
+                        &dump->piece_count, &dump->size);
+    dump->is_narrowed = dump->size < listed->tar.size;
+    listed->tar.size = dump->size;
 }
 
 static void add_gap(const char *component, const char *path, const cx_err *reason, void *arg)

@@ -19,6 +19,7 @@ typedef struct cx_content_entry {
     const cx_piece_id *pieces;
     size_t piece_count;
     cx_piece_id listing; /* the piece with its line */
+    bool is_narrowed;    /* by cx_content_narrow_dump */
 } cx_content_entry;
 
 /* Entries whose listing is damaged everywhere: their names are not known, only that of their directory. */
@@ -56,6 +57,9 @@ CX_MUST_CHECK bool cx_content_load_index(cx_repo *repo, const cx_manifest *manif
 CX_MUST_CHECK bool cx_content_load_scope(cx_repo *repo, const cx_manifest *manifest,
                                          const cx_age_identities *identities, const cx_scope *scope,
                                          cx_content_index *index, cx_err *err);
+/* Takes the data of all other databases out of the entry of a dump, as far as that has a list of them. What is left has no SHA-256
+ * of its own: a reading checks its packs and its size, and refuses pieces that are in doubt. */
+void cx_content_narrow_dump(cx_content_entry *dump, const char *database);
 void cx_content_index_free(cx_content_index *index);
 
 /* Format 1: appends the stored bytes of a backup's index to an empty buffer. CORRUPT when they are not those that the manifest

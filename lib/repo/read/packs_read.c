@@ -102,7 +102,7 @@ static size_t count_head(const struct reading *reading, const cx_content_entry *
     const cx_content_head *head = reading->spec->head;
 
     return head != NULL && head->file == file && head->piece_count < file->piece_count &&
-                   !file->listed->has_holes
+                   !file->listed->has_holes && !file->is_narrowed
                ? head->piece_count
                : 0;
 }
@@ -175,6 +175,11 @@ static void compare_digest(struct reading *reading, const cx_content_entry *file
 {
     uint8_t digest[sizeof file->sha256];
 
+    if (file->is_narrowed) {
+        if (cx_pieces_has_doubt(&reading->trail))
+            cx_fail(&attempt->damage, CX_CORRUPT, "an earlier reading has found it wrong");
+        return;
+    }
     attempt->is_wrong = EVP_DigestFinal_ex(reading->digest, digest, NULL) != 1 ||
                         memcmp(digest, file->sha256, sizeof digest) != 0;
     if (attempt->is_wrong)

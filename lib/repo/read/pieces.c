@@ -311,6 +311,16 @@ void cx_pieces_confirm(const cx_buffer *trail)
         cx_doubts_refute(steps[i].catalog, &steps[i].catalog->pieces[steps[i].piece]);
 }
 
+bool cx_pieces_has_doubt(const cx_buffer *trail)
+{
+    const struct step *steps = (const void *)trail->data;
+
+    for (size_t i = 0; i < trail->size / sizeof *steps; i++)
+        if (cx_doubts_has(steps[i].catalog, &steps[i].catalog->pieces[steps[i].piece]))
+            return true;
+    return false;
+}
+
 void cx_pieces_doubt_one(cx_pieces *pieces, const cx_piece_id *id)
 {
     CX_AUTO(cx_buffer_free) cx_buffer trail = {0};

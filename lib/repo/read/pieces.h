@@ -24,6 +24,7 @@ CX_MUST_CHECK bool cx_pieces_get(cx_pieces *pieces, const cx_piece_id *id, cx_bu
                                  cx_bytes *piece, cx_err *err);
 /* Ends the doubts (repo/doubts.h) about the places of a file that has the right SHA-256. */
 void cx_pieces_confirm(const cx_buffer *trail);
+bool cx_pieces_has_doubt(const cx_buffer *trail);
 /* Puts the places of a file with a wrong SHA-256 in doubt, and if they are no explanation, the piece of the listing that has its line.
  * Returns whether another try would read other places. */
 bool cx_pieces_doubt(cx_pieces *pieces, const cx_buffer *trail, const cx_piece_id *listing);

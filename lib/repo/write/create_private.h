@@ -86,7 +86,7 @@ void cx_create_forget_early(struct part *part);
 
 /* ---- create_slice.c */
 
-/* Sets content_bytes, sha256, pieces, has_holes and has_changed of an item. Its pieces live until the next item begins. */
+/* Sets content_bytes, sha256, pieces, has_holes, has_changed and databases of an item. They live until the next item begins. */
 typedef struct cx_slicer cx_slicer;
 cx_slicer *cx_slicer_open(struct create *create, const struct part *part);
 void cx_slicer_close(cx_slicer **owner);

@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "repo/files/holes.h"
 #include "repo/files/snapshot.h"
+#include "repo/format/dump_list.h"
 #include "repo/write/create_private.h"
 
 enum {
@@ -33,6 +34,7 @@ struct cx_slicer {
     bool is_cut;      /* the data since the last hole has a piece already */
     bool has_pages;   /* it is a SQLite file, with a snapshot or without */
     cx_buffer ids;
+    cx_dump_list databases;
 };
 
 cx_slicer *cx_slicer_open(struct create *create, const struct part *part)
@@ -56,6 +58,7 @@ void cx_slicer_close(cx_slicer **owner)
     EVP_MD_free(slicer->sha256);
     cx_buffer_free(&slicer->window);
     cx_buffer_free(&slicer->ids);
+    cx_dump_list_free(&slicer->databases);
     cx_free(&slicer);
 }
 
@@ -94,11 +97,16 @@ static bool is_in_file(const cx_slicer *slicer, int64_t at, cx_bytes piece)
     return true;
 }
 
+static int64_t count_cut_bytes(const cx_slicer *slicer)
+{
+    return slicer->item->content_bytes - (int64_t)(slicer->window.size - slicer->used);
+}
+
 static bool add_piece(cx_slicer *slicer, cx_piece_kind kind, cx_bytes piece, cx_err *err)
 {
     cx_packer *packer = slicer->create->packer;
     cx_record *item = slicer->item;
-    const int64_t at = item->content_bytes - (int64_t)(slicer->window.size - slicer->used);
+    const int64_t at = count_cut_bytes(slicer);
 
     if (!cx_packer_add(packer, kind, piece, &slicer->ids, NULL, err))
         return false;
@@ -113,17 +121,30 @@ static bool add_piece(cx_slicer *slicer, cx_piece_kind kind, cx_bytes piece, cx_
     return cx_packer_check_last(packer, piece, &slicer->ids, err);
 }
 
-/* Takes the next piece of a large file or dump from the window, which has all that the cut depends on. */
-static bool cut_piece(cx_slicer *slicer, cx_err *err)
+static size_t choose_mean(const cx_slicer *slicer)
+{
+    return slicer->has_pages || slicer->item->stream != 0
+               ? cx_cut_fine_size(count_cut_bytes(slicer))
+               : CX_CUT_MEAN;
+}
+
+/* Returns how many bytes make the next cut sure. A small window stays in the CPU's cache. */
+static size_t count_needed(const cx_slicer *slicer)
+{
+    return (slicer->is_cut ? 4 * choose_mean(slicer) : CX_CUT_MAX) + CX_DUMP_BEHIND_MAX;
+}
+
+/* Takes the next piece of a large file or dump from the window, which has all that the cut depends on. It ends by the offset `end`. */
+static bool cut_piece(cx_slicer *slicer, int64_t end, cx_err *err)
 {
     const cx_record *item = slicer->item;
-    cx_bytes piece = {slicer->window.data + slicer->used, slicer->window.size - slicer->used};
-    const int64_t at = item->content_bytes - (int64_t)piece.size;
+    const int64_t at = count_cut_bytes(slicer);
+    cx_bytes piece = {slicer->window.data + slicer->used, (size_t)(end - at)};
 
     if (at == 0)
         slicer->has_pages = item->stream == 0 && cx_snapshot_is_header(piece);
 
-    const size_t mean = slicer->has_pages || item->stream != 0 ? cx_cut_fine_size(at) : CX_CUT_MEAN;
+    const size_t mean = choose_mean(slicer);
 
     if (!slicer->has_pages)
         piece.size = cx_cut_content(&slicer->create->cutter, mean, piece);
@@ -139,11 +160,11 @@ static bool cut_window(cx_slicer *slicer, bool has_ended, cx_err *err)
         slicer->window.size < CX_CUT_LARGE &&
         !add_piece(slicer, CX_PIECE_FILE, cx_buffer_bytes(&slicer->window), err))
         return false;
-    while (slicer->window.size - slicer->used >= (has_ended ? 1 : CX_CUT_MAX))
-        if (!cut_piece(slicer, err))
+    while (slicer->window.size - slicer->used >= (has_ended ? 1 : count_needed(slicer)))
+        if (!cut_piece(slicer, slicer->item->content_bytes, err))
             return false;
     /* Seldom, so that little is moved to the window's start. */
-    if (slicer->used == slicer->window.size || slicer->used >= 2 * CX_CUT_MAX) {
+    if (slicer->used == slicer->window.size || slicer->used >= 2 * count_needed(slicer)) {
         cx_buffer_consume(&slicer->window, slicer->used);
         slicer->used = 0;
     }
@@ -154,6 +175,7 @@ bool cx_slicer_begin(cx_slicer *slicer, cx_record *item, cx_err *err)
 {
     cx_buffer_clear(&slicer->window);
     cx_buffer_clear(&slicer->ids);
+    cx_dump_list_free(&slicer->databases);
     slicer->item = item;
     slicer->fd = -1;
     slicer->used = 0;
@@ -163,12 +185,24 @@ bool cx_slicer_begin(cx_slicer *slicer, cx_record *item, cx_err *err)
            cx_fail(err, CX_INTERNAL, "OpenSSL has no SHA-256");
 }
 
+static bool cut_dump_at(void *arg, int64_t at, size_t *piece_count, cx_err *err)
+{
+    cx_slicer *slicer = arg;
+
+    while (count_cut_bytes(slicer) < at)
+        if (!cut_piece(slicer, at, err))
+            return false;
+    *piece_count = slicer->ids.size / sizeof(cx_piece_id);
+    return true;
+}
+
 bool cx_slicer_add(cx_slicer *slicer, cx_bytes output, cx_err *err)
 {
     cx_buffer_add(&slicer->window, output.data, output.size);
     slicer->item->content_bytes += (int64_t)output.size;
     slicer->create->created->read_bytes += (int64_t)output.size;
-    return cut_window(slicer, false, err);
+    return cx_dump_list_add(&slicer->databases, output, cut_dump_at, slicer, err) &&
+           cut_window(slicer, false, err);
 }
 
 bool cx_slicer_end(cx_slicer *slicer, cx_err *err)
@@ -177,6 +211,7 @@ bool cx_slicer_end(cx_slicer *slicer, cx_err *err)
         return false;
     EVP_DigestFinal_ex(slicer->digest, slicer->item->sha256, NULL);
     slicer->item->pieces = cx_buffer_bytes(&slicer->ids);
+    slicer->item->databases = (const char *)slicer->databases.text.data;
     return true;
 }
 

@@ -87,6 +87,7 @@ static cx_tar_entry describe_item(struct writing *writing, const cx_record *item
         .is_sparse = item->entry.kind == CX_TAR_FILE && !item->is_database && identity->is_sparse,
         .has_holes = item->has_holes,
         .has_changed = item->has_changed,
+        .databases = item->databases,
     };
     int64_t wal_seconds = identity->wal_mtime_ns / 1000000000;
 

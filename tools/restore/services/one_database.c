@@ -59,6 +59,14 @@ bool restore_list_database_services(const cx_config *config, cx_list *names, cx_
     return true;
 }
 
+void restore_narrow_dumps(restore_job *job)
+{
+    cx_content_index *index = &job->backup->index;
+
+    for (size_t i = 0; i < index->count; i++)
+        cx_content_narrow_dump(&index->entries[i], job->database.name);
+}
+
 static bool write_part(void *fd, cx_bytes piece, cx_err *err)
 {
     return cx_write_all(*(int *)fd, piece, "the dump of the database", err);

@@ -342,6 +342,8 @@ static bool open_part(const cx_run *run, const cx_config *config, const restore_
     if (!choose_database(&part->option, job, &part->streams, err) ||
         !plan_job(run, &part->option, job, &part->service, part->left_out, err))
         return false;
+    if (job->database.is_chosen)
+        restore_narrow_dumps(job);
     restore_list_left_out(job, part->option.components.count == 0, part->left_out);
     return true;
 }
