@@ -101,6 +101,14 @@ function drop_dependent_views(    at, name) {
             }
 }
 
+# Rows are nearly all lines.
+/^(\(|INSERT INTO )/ && !in_program {
+    has_end = 0
+    if (is_wanted && !scans)
+        print
+    next
+}
+
 /^DELIMITER ;;?$/ {
     in_program = /;;/
 }

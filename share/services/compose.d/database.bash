@@ -195,6 +195,7 @@ load_dump() {
         if [[ -d $old ]]; then keep_first_rows; fi
     fi
     read_dump | run_sql >/dev/null || fail "the dump of $service does not load" 65
+    if [[ $command == load ]]; then analyze_tables; fi
     open_to_users
 }
 
@@ -293,6 +294,7 @@ load_one_mariadb() {
             fail "the dump is loaded only in part${old:+; the old database is in $old}" 74
         fail "the dump does not load${old:+; the old database was put back from $old}" 65
     fi
+    analyze_tables "$1"
     open_to_users
     if [[ ${CX_STEP-} == back && ! -e $2.tar ]]; then rm -f "$2"; fi # it is in place, and must not come back a second time
     [[ -n $old ]] || return 0
