@@ -30,7 +30,7 @@ teardown() {
     chmod +x server
     start_sshd "$PWD/server"
     repo=$(sftp_url "$PWD/far")
-    head -c 70M /dev/urandom >src/large
+    head -c 42M /dev/urandom | split -b 600k - src/ # each is a pack
     save
     (($(find far/prod/web-1/v2/packs -type d | wc -l) > 32))
     for directory in far/prod/web-1/v2/packs/*/; do

@@ -169,3 +169,22 @@ served_megabytes() {
         [[ $harm == damage ]] || (($(served_megabytes) <= 12))
     done
 }
+
+@test "large files share packs; a restore reads each once after scattered changes, and holds none for a second copy" {
+    local at
+    head -c 96M /dev/urandom >src/image
+    save >/dev/null
+    (($(find "$stored" -type f -size +300k | wc -l) < 40))
+    for at in 20 35 50 65 80; do echo changed | dd of=src/image bs=1M seek="$at" conv=notrunc status=none; done
+    save >/dev/null
+    count_opened() { # prints how often a pack of several pieces is opened beyond its first time
+        strace -f -y -e trace=openat,openat2 -o calls cx-restore run --repo "$repo" --progress none --target "$1" >/dev/null
+        diff -r src "$1$PWD/src"
+        grep -Ff <(find "$stored" -type f -size +5M -printf '%f\n') calls | grep -oE '[0-9a-f]{64}' | uniq | sort | uniq -d | wc -l
+    }
+    assert_equal "$(count_opened once)" 0
+
+    cp src/image src/copy
+    save >/dev/null
+    (($(count_opened twice) > 5))
+}

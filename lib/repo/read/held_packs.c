@@ -7,24 +7,25 @@
 
 #include "base/io.h"
 #include "base/scratch.h"
+#include "repo/format/cut.h"
 
 enum {
     MEMORY_MAX = 64 * 1024 * 1024,
     DISK_RESERVE = 512 * 1024 * 1024, /* stays free for the host */
-    SLOT_ALIGNMENT = 64 * 1024,       /* a multiple of every page size */
+    LARGE_PIECE_BYTES = CX_CUT_MIN,
+    SLOT_ALIGNMENT = 64 * 1024, /* a multiple of every page size */
 };
 
 struct slot {
     cx_fetched *pack;
-    uint32_t uses;  /* by the pieces that are still to come */
-    bool is_shared; /* it has several pieces */
-    bool has_come;
+    uint32_t uses;  /* by the pieces that it is still to serve */
     bool is_mapped; /* its content is in the file */
 };
 
 struct cx_held_packs {
-    cx_buffer row, order; /* order: of the packs to fetch */
-    size_t taken;         /* of the row */
+    cx_buffer row, order;  /* order: of the packs to fetch */
+    cx_buffer uses;        /* of each of these */
+    size_t taken, fetched; /* of the row, and of the order */
     cx_fetcher *fetcher;
     struct slot *slots; /* by the number of the pack */
     uint32_t slot_count, last;
@@ -33,20 +34,32 @@ struct cx_held_packs {
     off_t file_size;
 };
 
-/* A pack of one piece costs no more than that piece, so it is fetched again: else a second copy of a large file would be held whole. */
+/* A pack of large pieces is fetched again once it has served as many as it has: else a second copy of a large file would be held whole. */
+static bool is_used_up(const cx_packed *pack, uint32_t uses)
+{
+    return uses >= pack->piece_count &&
+           (pack->piece_count == 1 || pack->size / pack->piece_count >= LARGE_PIECE_BYTES);
+}
+
+/* Finds the fetches, and how many pieces each serves. */
 static void plan_order(cx_held_packs *held, const cx_catalog *catalog)
 {
+    CX_AUTO(cx_free)
+    size_t *newest =
+        cx_alloc(held->slot_count, sizeof *newest); /* of each pack's fetches, from 1 */
     const uint32_t *row = (const void *)held->row.data;
 
     for (size_t i = 0, last = 0; i < held->row.size / sizeof *row; i++) {
         if (row[i] == 0)
             continue;
-
-        struct slot *slot = &held->slots[row[i]];
-
-        slot->is_shared = catalog->objects[row[i]].piece_count > 1;
-        if (slot->uses++ == 0 || (row[i] != last && !slot->is_shared))
+        if (newest[row[i]] == 0 ||
+            (row[i] != last && is_used_up(&catalog->objects[row[i]],
+                                          cx_numbers_items(&held->uses)[newest[row[i]] - 1]))) {
             cx_numbers_add(&held->order, row[i]);
+            cx_numbers_add(&held->uses, 0);
+            newest[row[i]] = cx_numbers_count(&held->order);
+        }
+        ((uint32_t *)(void *)held->uses.data)[newest[row[i]] - 1]++;
         last = row[i];
     }
 }
@@ -105,9 +118,9 @@ static bool move_to_file(cx_held_packs *held, struct slot *slot)
 /* The row goes on in another pack. */
 static void leave_pack(cx_held_packs *held, struct slot *slot)
 {
-    if (slot->pack != NULL && (slot->uses == 0 || !slot->is_shared ||
-                               (held->memory > MEMORY_MAX && slot->pack->is_read &&
-                                !slot->is_mapped && !move_to_file(held, slot))))
+    if (slot->pack != NULL &&
+        (slot->uses == 0 || (held->memory > MEMORY_MAX && slot->pack->is_read && !slot->is_mapped &&
+                             !move_to_file(held, slot))))
         drop_pack(held, slot);
 }
 
@@ -123,12 +136,14 @@ bool cx_held_packs_next(cx_held_packs *held, const cx_fetched **pack, int64_t *r
         return true;
     if (number != held->last)
         leave_pack(held, &held->slots[held->last]);
-    if (number != held->last && !(slot->is_shared && slot->has_come) && held->fetcher != NULL) {
-        if (!cx_fetcher_next(held->fetcher, &slot->pack, err))
+    if (slot->uses == 0) {
+        slot->uses = cx_numbers_items(&held->uses)[held->fetched++];
+        if (held->fetcher != NULL && !cx_fetcher_next(held->fetcher, &slot->pack, err))
             return false;
-        slot->has_come = true;
-        held->memory += slot->pack->pack.content.size;
-        *read_bytes = slot->pack->read_bytes;
+        if (slot->pack != NULL) {
+            held->memory += slot->pack->pack.content.size;
+            *read_bytes = slot->pack->read_bytes;
+        }
     }
     held->last = number;
     slot->uses--;
@@ -153,6 +168,7 @@ void cx_held_packs_close(cx_held_packs **owner)
     cx_fd_close(&held->file);
     cx_buffer_free(&held->row);
     cx_buffer_free(&held->order);
+    cx_buffer_free(&held->uses);
     cx_free(&held->slots);
     cx_free(&held);
 }

@@ -17,7 +17,6 @@ enum {
     URGENT_MAX = 4096, /* such objects, like a backup's sign of life, don't queue behind the data */
     REMOVERS_MAX = 16,
     FOLDER_THREADS = 4,
-    LANE_BYTES = 1536 * 1024, /* a little more than a pack */
 };
 
 static _Atomic int64_t requests;
@@ -151,7 +150,7 @@ size_t cx_dest_ahead_bytes(const cx_dest *dest)
 {
     return cx_dest_folder(dest) != NULL && dest->download.rate == 0
                ? SIZE_MAX
-               : dest->down_lanes.count * LANE_BYTES;
+               : dest->down_lanes.count * CX_LANE_BYTES;
 }
 
 bool cx_dest_has_whole_seconds(const cx_dest *dest)
@@ -281,7 +280,7 @@ bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_
     const bool is_stored = has_lane && put_object(dest, key, bytes, how, err);
 
     if (is_stored)
-        cx_lanes_note(&dest->up_lanes, cx_now_ms() - began_ms);
+        cx_lanes_note(&dest->up_lanes, bytes.size, cx_now_ms() - began_ms);
     cx_lanes_leave(&dest->up_lanes, is_stored ? NULL : err);
     return is_stored;
 }
@@ -301,7 +300,7 @@ bool cx_dest_get(cx_dest *dest, const char *key, size_t size_max, cx_buffer *byt
         !keep_pace(dest, &dest->download, bytes->size - before, err))
         return false;
     if (bytes->size - before >= CX_LANES_LARGE)
-        cx_lanes_note(&dest->down_lanes, cx_now_ms() - began_ms);
+        cx_lanes_note(&dest->down_lanes, bytes->size - before, cx_now_ms() - began_ms);
     return true;
 }
 

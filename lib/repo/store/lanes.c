@@ -21,13 +21,16 @@ void cx_lanes_limit(cx_lanes *lanes, int64_t rate)
         lanes->count = 1 + (size_t)(rate / RATE_OF_ONE);
 }
 
-void cx_lanes_note(cx_lanes *lanes, int64_t took_ms)
+void cx_lanes_note(cx_lanes *lanes, size_t size, int64_t took_ms)
 {
+    const int64_t shares = (int64_t)(size / CX_LANE_BYTES) ?: 1;
+
     pthread_mutex_lock(&lanes->mutex);
-    if (took_ms < QUICK_MS && lanes->count < CX_LANES_MAX)
-        lanes->count++;
-    else if (took_ms > SLOW_MS && lanes->count > 1)
-        lanes->count--;
+    for (int64_t i = 0; i < shares; i++)
+        if (took_ms < shares * QUICK_MS && lanes->count < CX_LANES_MAX)
+            lanes->count++;
+        else if (took_ms > shares * SLOW_MS && lanes->count > 1)
+            lanes->count--;
     pthread_mutex_unlock(&lanes->mutex);
 }
 

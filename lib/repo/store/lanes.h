@@ -10,6 +10,7 @@
 enum {
     CX_LANES_MAX = 24,
     CX_LANES_LARGE = 256 * 1024, /* bytes: smaller objects say nothing about the line */
+    CX_LANE_BYTES = 1536 * 1024, /* a little more than a pack of small files */
 };
 
 typedef struct cx_lanes {
@@ -25,8 +26,8 @@ void cx_lanes_open(cx_lanes *lanes);
 void cx_lanes_close(cx_lanes *lanes);
 /* Begins with no more than a limit of so many bytes a second can fill. 0: no limit. */
 void cx_lanes_limit(cx_lanes *lanes, int64_t rate);
-/* Notes how long a large object has taken. */
-void cx_lanes_note(cx_lanes *lanes, int64_t took_ms);
+/* Notes how long a large object has taken. One that would fill several lanes counts as several, one after the other. */
+void cx_lanes_note(cx_lanes *lanes, size_t size, int64_t took_ms);
 /* Waits for a lane, which must be left in any case. Fails with the error of an object that has failed meanwhile: else each that
  * waits would sit out the same outage. */
 CX_MUST_CHECK bool cx_lanes_enter(cx_lanes *lanes, cx_err *err);

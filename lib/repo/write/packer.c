@@ -1,5 +1,6 @@
 #include "repo/write/packer.h"
 
+#include <semaphore.h>
 #include <string.h>
 
 #include "base/interrupt.h"
@@ -12,6 +13,10 @@
 enum {
     /* A damaged pack costs all its files, and a restore of one file reads its whole pack. */
     PACK_BYTES = 1024 * 1024,
+    /* Buckets charge for each request. The first pieces of large files stay by themselves, since they are few. */
+    LARGE_PACK_BYTES = 8 * 1024 * 1024,
+    SINGLE_PARTS_BYTES = 16 * 1024 * 1024,
+    LARGE_UPLOADS_MAX = 6, /* at a time, for their memory */
     OPEN_MAX = 8,
     BUCKET_THREADS = 20,
     AHEAD_MAX = 65536, /* packs; the ids of their pieces stay in memory */
@@ -40,6 +45,8 @@ struct cx_packer {
     cx_flow *sealing, *storing;
     struct job *_Atomic done;
     cx_spool *spool;
+    sem_t large_uploads;
+    int64_t part_bytes; /* that went into packs */
     bool runs_ahead;
     size_t uncollected; /* packs that were sent since collect_done */
     atomic_bool has_waited, has_used_disk;
@@ -180,11 +187,8 @@ static bool put_copies(const cx_repo *repo, const struct job *job, cx_err *err)
     return cx_packed_put(repo, &object, cx_buffer_bytes(&job->stored), (bool[2]){0}, err);
 }
 
-static bool store_pack(void *arg, void *worker, cx_err *err)
+static bool upload_pack(cx_packer *packer, struct job *job, cx_err *err)
 {
-    struct job *job = arg;
-    cx_packer *packer = worker;
-
     if (!take_pack(job, err)) {
         free_job(job);
         return false;
@@ -207,6 +211,21 @@ static bool store_pack(void *arg, void *worker, cx_err *err)
     while (!atomic_compare_exchange_weak(&packer->done, &job->next, job))
         ;
     return cx_targets_alive(packer->targets, err);
+}
+
+static bool store_pack(void *arg, void *worker, cx_err *err)
+{
+    struct job *job = arg;
+    cx_packer *packer = worker;
+    const bool is_large = job->kind == CX_PIECE_PART && job->indexed.piece_count > 1;
+    bool is_stored;
+
+    while (is_large && sem_wait(&packer->large_uploads) < 0)
+        continue; /* after a signal */
+    is_stored = upload_pack(packer, job, err);
+    if (is_large)
+        sem_post(&packer->large_uploads);
+    return is_stored;
 }
 
 /* ---- the caller's thread */
@@ -241,6 +260,7 @@ bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
             threads = count_threads(targets->items[i].repo->dest);
     if (threads >= BUCKET_THREADS)
         cx_spool_halve_memory(spool);
+    sem_init(&opened->large_uploads, 0, LARGE_UPLOADS_MAX);
     opened->targets = targets;
     opened->recipients = recipients;
     opened->naming = naming;
@@ -274,6 +294,7 @@ void cx_packer_close(cx_packer **owner)
     for (size_t i = 0; i < OPEN_MAX; i++)
         free_job(packer->open[i]);
     cx_namer_close(&packer->namer);
+    sem_destroy(&packer->large_uploads);
     cx_free(&packer);
 }
 
@@ -309,14 +330,21 @@ static struct job **find_open(cx_packer *packer, cx_piece_kind kind, uint32_t wa
     return found;
 }
 
+/* 0: each piece is a pack. */
+static size_t choose_pack_bytes(const cx_packer *packer, cx_piece_kind kind)
+{
+    if (kind != CX_PIECE_PART)
+        return PACK_BYTES;
+    return packer->part_bytes < SINGLE_PARTS_BYTES ? 0 : LARGE_PACK_BYTES;
+}
+
 static struct job *begin_pack(cx_packer *packer, cx_piece_kind kind, uint32_t wanted)
 {
     struct job *job = cx_alloc(1, sizeof *job);
 
     job->kind = kind;
     job->wanted = wanted;
-    if (kind != CX_PIECE_PART)
-        cx_buffer_reserve_raw(&job->pack.content, PACK_BYTES + PACK_BYTES / 16);
+    cx_buffer_reserve_raw(&job->pack.content, choose_pack_bytes(packer, kind) + PACK_BYTES / 16);
     for (size_t i = 0; i < packer->targets->count; i++) {
         cx_target *target = &packer->targets->items[i];
 
@@ -340,10 +368,11 @@ static bool pack_piece(cx_packer *packer, cx_piece_kind kind, uint32_t wanted, c
                        const cx_piece_id *id, cx_err *err)
 {
     struct job **open = find_open(packer, kind, wanted);
+    const size_t pack_bytes = choose_pack_bytes(packer, kind);
 
     if (*open != NULL &&
         ((*open)->kind != kind || (*open)->wanted != wanted ||
-         (*open)->pack.content.size + piece.size > PACK_BYTES ||
+         (*open)->pack.content.size + piece.size > pack_bytes ||
          (*open)->pack.count == CX_PACK_PIECES_MAX) &&
         !send_pack(packer, open, err))
         return false;
@@ -358,7 +387,8 @@ static bool pack_piece(cx_packer *packer, cx_piece_kind kind, uint32_t wanted, c
             use_piece(packer, target,
                       cx_catalog_add_piece(target->catalog, id, (*open)->numbers[i]), piece.size);
     }
-    return kind != CX_PIECE_PART || send_pack(packer, open, err);
+    packer->part_bytes += kind == CX_PIECE_PART ? (int64_t)piece.size : 0;
+    return pack_bytes > 0 || send_pack(packer, open, err);
 }
 
 /* Uses the piece where it is; returns a bit for each destination that lacks it. */
