@@ -47,7 +47,7 @@ move_by_pipe() { # OLD NEW
 measure_move() { # FIGURE OLD NEW
     settle "$2"
     new_server "$3"
-    on "$3" caxton move "${with_kit[@]}" >&2 </dev/null
+    on "$3" caxton move "${with_kit[@]}" </dev/null | tee /dev/stderr | jq -c --arg figure "$1_announced" '{($figure): (.trial.pause_seconds | numbers)}' >>"$FIGURES"
     start_visitor "http://10.0.0.${2#node-}"
     book=$visits await_order "10.0.0.${2#node-}"
     measure "$@" move_by_pipe "$2" "$3"
@@ -64,15 +64,29 @@ recover_by_hand() {
     on "$2" caxton recover "${with_kit[@]}" </dev/null
 }
 
-@test "a move beside a recovery, and a move of five times the files" {
+# build_shop TIMES: its database has so many times 100 MB.
+build_shop() {
     build_parts
     # Only the ports 80 and 443 are passed on, so the visitor of the old address orders there.
     echo 'server { listen 80 default_server; location = / { return 200; } location / { proxy_pass http://127.0.0.1:8090; } }' |
         on node-1 bash -ec 'cat >/etc/nginx/conf.d/plain.conf; systemctl reload nginx'
-    add_bulk node-1 1 1
-    add_history
+    add_history "$1"
     on node-1 bash -ec 'echo "server { listen 80; server_name ~^[0-9.]+$; location / { proxy_pass http://127.0.0.1:8090; } }" \
         >/etc/nginx/sites-enabled/orders; systemctl reload nginx'
+}
+
+@test "a move with a database of 1 GB, also by the commit in RELEASE" {
+    [[ $PART == database ]] || skip
+    [[ -z $RELEASE ]] || PACKAGE=$("$CX_ROOT/test/journeys/package" "$RELEASE")
+    build_shop 10
+    set_up_watched_server
+    measure_move move node-1 node-2
+}
+
+@test "a move beside a recovery, and a move of five times the files" {
+    [[ $PART == files ]] || skip
+    build_shop 1
+    add_bulk node-1 1 1
     set_up_watched_server
     measure_move move node-1 node-2
     settle node-2

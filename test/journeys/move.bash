@@ -35,10 +35,10 @@ add_bulk() {
         done' "${@:2}"
 }
 
-# add_history: gives it a database of 100 MB.
+# add_history [TIMES]: gives it a database of 100 MB, or of so many times that.
 add_history() {
     on node-1 runuser -u orders -- psql -Xq -c "CREATE TABLE history AS SELECT n, md5(n::text) AS customer, md5((-n)::text) AS item
-        FROM generate_series(1, 820000) AS n" -c 'ALTER TABLE history ADD PRIMARY KEY (n)'
+        FROM generate_series(1, $((${1:-1} * 820000))) AS n" -c 'ALTER TABLE history ADD PRIMARY KEY (n)'
 }
 
 as_ops() {

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/interrupt.h"
@@ -114,6 +115,17 @@ static bool run_stream(cx_item_reader *reader, const cx_create_stream *stream, c
         *stream->failure = *err;
     return cx_fail(err, err->code, "%s: %.300s", err->message,
                    result.errors.size > 0 ? (const char *)result.errors.data : "it says nothing");
+}
+
+/* As for a file, its time is that of the last byte. A move takes the duration of a dump from that. */
+static bool read_stream(cx_item_reader *reader, cx_record *item, cx_err *err)
+{
+    if (!cx_slicer_begin(reader->slicer, item, err) ||
+        (!reader->create->spec->dry_run &&
+         !run_stream(reader, &reader->part->component->streams[item->stream - 1], err)))
+        return false;
+    item->entry.identity.mtime.tv_sec = time(NULL);
+    return cx_slicer_end(reader->slicer, err);
 }
 
 /* ---- entries on disk */
@@ -282,10 +294,7 @@ bool cx_item_read(cx_item_reader *reader, cx_record *item, cx_err *err)
     item->is_known = item->entry.kind != CX_TAR_FILE;
     item->attributes = item->pieces = (cx_bytes){0};
     if (item->stream != 0)
-        return cx_slicer_begin(reader->slicer, item, err) &&
-               (reader->create->spec->dry_run ||
-                run_stream(reader, &reader->part->component->streams[item->stream - 1], err)) &&
-               cx_slicer_end(reader->slicer, err);
+        return read_stream(reader, item, err);
     if (item->entry.kind == CX_TAR_FILE)
         return read_file(reader, err);
     if (item->entry.kind != CX_TAR_LINK && item->entry.kind != CX_TAR_HARD_LINK)

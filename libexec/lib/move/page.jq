@@ -33,6 +33,7 @@ else "", (
     elif .stage == "prepared" then
         "This server has the packages and files of \(.node_id), as of \(.as_of[:19] | sub("T"; " ")) UTC. Nothing of it runs here yet.",
         (select(.trial.status == "passed") | "Your services have passed a trial in an isolated copy of this server."),
+        (.trial.pause_seconds | numbers | "The move will pause them for about \(if . < 100 then "\(. / 5 | round * 5) seconds" else "\(. / 60 | round) minutes" end), plus the time between its two last commands."),
         (.notes[] | plain), missing("This would not work after the move:"),
         others, (.names | select(length > 0) | "These names must lead here after the move. Lower their TTL in DNS now:", "  \(.[] | plain)"),
         "You can fix settings and programs here: what you change only on this server stays.",

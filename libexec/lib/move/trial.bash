@@ -3,13 +3,14 @@
 # The command runs itself again in the copy of a rehearsal (recover/rehearse.bash). There it rehearses the steps of a recovery that the
 # preparation has left. rehearsal/failures.bash says what their failures mean. Both halves meet in $scratch/trial.json:
 #
-#   {status: passed, failed or "not tried", reason: why it was not tried, not_tried: [{what, reason}], notes}
+#   {status: passed, failed or "not tried", reason: why it was not tried, not_tried: [{what, reason}], notes, pause_seconds}
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 trial_link=$copy_run/trial # in the copy, it leads to the $scratch that was handed in
+hand_over_seconds=10        # for its stops and its backups of files
 
 # ---- in the copy
 
@@ -96,6 +97,25 @@ take_judgement() {
     jq -c '{status: (if .missing == [] then "passed" else "failed" end), not_tried, notes}' <<<"$1" >"$scratch/trial.json"
 }
 
+# measure_dumps: prints the seconds of the slowest last dump. The hand-over makes them side by side.
+measure_dumps() {
+    local name
+    for name in $(list_saved_services); do
+        choose_backup "$name" && read_plan "$name" && has_component "$name" streams || continue
+        cx-backup ls "${backup_options[@]}" --component streams --config /dev/null 2>/dev/null </dev/null |
+            jq --arg id "$backup_id" '(.mtime[:19] + "Z" | fromdate) - ($id[:16] | strptime("%Y%m%dT%H%M%SZ") | mktime)' || true
+    done | jq -s '. + [0] | max'
+}
+
+# add_pause: the trial has taken the steps of --finish, with the same storage and the same dumps, until the units had started.
+add_pause() {
+    local trial
+    trial=$(jq -c --rawfile out "$scratch/trial.out" --argjson more "$(($(measure_dumps | integer 0) + hand_over_seconds))" '
+        [$out / "\n" | .[] | fromjson? | {step, at: (.time[:19] + "Z" | fromdate)}?] as $records
+        | .pause_seconds = (last($records[] | select(.step == "start_host_units")).at - $records[0].at + $more)' "$scratch/trial.json") || return 0
+    echo "$trial" >"$scratch/trial.json"
+}
+
 # try_services: a step.
 try_services() {
     local judgement snap_units
@@ -128,6 +148,7 @@ try_services() {
         skip_trial "$(jq -Rrn 'first(inputs | fromjson? | select(.status == "failed").detail | strings)' "$scratch/trial.out" | grep . || cat "$scratch/reason")"
     else
         take_judgement "$judgement"
+        add_pause
     fi
 }
 
