@@ -44,7 +44,7 @@ find_home() {
 # Debian's psql is a script that takes longer than most queries. It starts the newest client, with the place of the server.
 skip_wrapper() {
     newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/"$client" | sort -V | tail -n 1)
-    [ "$(readlink -f "$(command -v "$client")")" = /usr/share/postgresql-common/pg_wrapper ] && [ -x "$newest" ] || return 0
+    [ "$(readlink -f "/$(command -v "$client")")" = /usr/share/postgresql-common/pg_wrapper ] && [ -x "$newest" ] || return 0
     place=$(printf '%s\n' '\echo :PORT :HOST' | sql "$home")
     export PGPORT="${place%% *}" PGHOST="${place#* }"
     client=$newest
@@ -100,12 +100,13 @@ fail_load() {
 }
 
 # Prints the settings for the sessions of a load. The switch's commit makes all earlier ones durable. Indexes get an eighth of the
-# memory that the server's host or container has to spare, and its CPUs.
+# memory that the server's host or container has to spare, and its CPUs. pgvector takes that memory from /dev/shm.
 choose_settings() {
     echo 'SET synchronous_commit = off;'
     sql "$work" 2>/dev/null <<'SQL' || true
 SELECT format('SET %s = %s;', name, wanted) FROM pg_settings JOIN (VALUES
     ('maintenance_work_mem', least(2 ^ 20, substring(pg_read_file('/proc/meminfo', 0, 4096) FROM 'MemAvailable: *([0-9]+)')::bigint / 8,
+        substring(pg_read_file('/proc/mounts', 0, 1000000) FROM ' /dev/shm [^ ]+ [^ ]*size=([0-9]+)k')::bigint / 2,
         substring(pg_read_file(format('/sys/fs/cgroup%s/memory.max', substring(pg_read_file('/proc/self/cgroup', 0, 4096) FROM '(?n)^0::(.*)')), 0, 30, true)
             FROM '[0-9]+')::bigint / 1024 / 8)::int),
     ('max_parallel_maintenance_workers', (SELECT least(count(*) - 1, 8) FROM regexp_matches(pg_read_file('/proc/cpuinfo', 0, 100000), '^processor', 'gn')))

@@ -80,14 +80,21 @@ saved_value() {
     jq -r --arg name "$1" --arg field "$2" --arg default "${3-}" '(.servers[]? | select(.name == $name)[$field]) // $default' <<<"${header:-null}"
 }
 
-# print_part SERVER
+# print_part SERVER: Rust's dd would lose bytes at a full pipe.
 print_part() {
-    local range=()
-    if [[ -n $header ]]; then
-        read -ra range < <(awk -F : -v start="-- $mark $1" '$2 == start {from = $1; getline; size = $1 - from} END {printf "skip=%.0f count=%.0f\n", from, size}' <<<"$marks")
+    local range
+    if [[ -z $header ]]; then
+        read_dump
+        return
     fi
-    rewind_dump
-    dd bs=128K iflag=skip_bytes,count_bytes "${range[@]}" status=none
+    read -ra range < <(awk -F : -v start="-- $mark $1" '$2 == start {from = $1; getline; to = $1} END {print from, to}' <<<"$marks")
+    LC_ALL=C perl -e 'my ($at, $end) = @ARGV;
+        sysseek STDIN, $at, 0 or die "the dump: $!\n";
+        while ($at < $end) {
+            my $block;
+            $at += sysread(STDIN, $block, $end - $at < 65536 ? $end - $at : 65536) || die "the dump: $!\n";
+            for (my $done = 0; $done < length $block;) { $done += syswrite(STDOUT, $block, 65536, $done) // die "stdout: $!\n" }
+        }' "${range[@]}"
 }
 
 # load_part SERVER [scratch]: into the server that the variables of libpq choose.

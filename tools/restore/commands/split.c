@@ -1,5 +1,6 @@
 /* cx-restore split: prepares a dump of PostgreSQL for share/services/postgresql-dump.awk, which would be slow at its rows. */
 #include <errno.h>
+#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -55,6 +56,7 @@ static bool split_dump(cx_run *run, const void *options, cx_err *err)
 
     (void)run;
     (void)options;
+    signal(SIGPIPE, SIG_DFL); /* psql has said why it stops */
     for (ssize_t size; (size = read(STDIN_FILENO, block, sizeof block)) != 0;) {
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
