@@ -34,7 +34,7 @@ print_mariadb() {
     echo '-- cx dump of MariaDB, format 1'
     for name in "${@//\"/}"; do
         printf '%s\n' "/*!40000 DROP DATABASE IF EXISTS \`$name\`*/;" "CREATE DATABASE \`$name\`;" "USE \`$name\`;" \
-            'DELIMITER ;;' 'USE `other`;' 'END;;' 'DELIMITER ;' 'INSERT INTO `t` VALUES'
+            '-- Table structure for table `t`' 'DELIMITER ;;' 'USE `other`;' 'END;;' 'DELIMITER ;' 'INSERT INTO `t` VALUES'
         print_rows "$name" "('NAME row %g'),"
         echo "('last');"
     done

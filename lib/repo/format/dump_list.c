@@ -70,8 +70,9 @@ static bool follow_mariadb(cx_dump_list *list, const char *text, bool *ends)
         return false;
     if (cx_starts_with(text, "/*!"))
         text += strspn(text, "/*!0123456789 ");
-    *ends = starts_with_any(
-        text, (const char *[]){"USE ", "CREATE DATABASE ", "DROP DATABASE ", "-- ", NULL});
+    *ends = starts_with_any(text, (const char *[]){"USE ", "CREATE DATABASE ", "DROP DATABASE ",
+                                                   "-- Current Database: ", "-- Dump completed",
+                                                   "-- MariaDB database ", NULL});
     if (!cx_starts_with(text, use))
         return false;
     take_name(list, text + sizeof use - 1, "`;\n");
