@@ -83,7 +83,8 @@ keep_log() {
     local file result
     file=$(find_rehearsal_file log) result=$(cat)
     (umask 022 && mkdir -p "${file%/*}")
-    jq -r '.missing[] | "\(.what): \(.reason)"' <<<"$result" | cat - "$scratch/rehearsal.log" | install -m 0600 /dev/stdin "$file"
+    jq -r '.missing[] | "\(.what): \(.reason)"' <<<"$result" | cat - "$scratch/rehearsal.log" >"$scratch/whole.log"
+    install -m 0600 "$scratch/whole.log" "$file"
     jq -c --arg file "$file" '.log = $file' <<<"$result"
 }
 
