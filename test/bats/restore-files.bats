@@ -481,6 +481,7 @@ YAML
     echo state >data/file
     cx-backup create --quiet --repo repo
     echo '{"format": 1, "names": ["postgresql"]}' >etc/known-databases.json # the services' timer writes it at any time
+    touch -d '1 hour ago' etc/known-databases.json                          # also before the backup's own time
     cx-restore drill --repo repo --no-start --scratch "$W"
     echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
     run -1 --separate-stderr cx-restore drill --repo repo --no-start --scratch "$W"

@@ -27,18 +27,22 @@ static bool has_successor(const restore_backup *backup, const char *name)
     return false;
 }
 
-/* The cluster's settings may change at any time after a backup. A new host gets such a file from the other hosts.
- * A host notes its known databases and new websites at any time, too, and a new host finds them again. */
+/* A host notes its known databases and new websites at any time, also between a backup's choice of files and its start. A new host finds
+ * them again. */
+static bool is_own_note(const char *path)
+{
+    return cx_ends_with(path, "/" CX_KNOWN_DATABASES) ||
+           cx_ends_with(path, "/" CX_KNOWN_WEBSITES) ||
+           cx_ends_with(path, "/" CX_AUTOMATIC_SITES ".yaml");
+}
+
+/* The cluster's settings may change at any time after a backup. A new host gets such a file from the other hosts. */
 static bool is_later_setting(const cx_config *config, const cx_manifest *manifest, const char *path)
 {
     CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
-    const bool may_be_later = (cx_exists(home) && cx_path_is_within(path, home)) ||
-                              cx_ends_with(path, "/" CX_KNOWN_DATABASES) ||
-                              cx_ends_with(path, "/" CX_KNOWN_WEBSITES) ||
-                              cx_ends_with(path, "/" CX_AUTOMATIC_SITES ".yaml");
     struct stat about;
 
-    return may_be_later && stat(path, &about) == 0 &&
+    return cx_exists(home) && cx_path_is_within(path, home) && stat(path, &about) == 0 &&
            about.st_mtim.tv_sec * INT64_C(1000) + about.st_mtim.tv_nsec / 1000000 >=
                manifest->created_ms;
 }
@@ -63,8 +67,8 @@ bool drill_check_named_files(const cx_run *run, const cx_config *config,
     for (size_t i = 0; i < files.count; i++) {
         CX_AUTO(cx_free) char *restored = cx_path_join(data, files.items[i].name);
 
-        if (!cx_exists(restored) && !is_later_setting(config, manifest, files.items[i].path) &&
-            lacking++ == 0)
+        if (!cx_exists(restored) && !is_own_note(files.items[i].path) &&
+            !is_later_setting(config, manifest, files.items[i].path) && lacking++ == 0)
             first = &files.items[i];
     }
     if (first != NULL && (manifest->format == 1 || has_successor(backup, name))) {
