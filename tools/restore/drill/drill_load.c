@@ -103,7 +103,7 @@ static void add_sandbox(const json_t *words, const char *tmp, cx_list *argv)
     ADD("--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--tmpfs", "/dev/shm");
     ADD("--perms", "1777", "--tmpfs", "/run", "--symlink", "/run", "/var/run");
     if (self != NULL) /* the loaders call it, and it may be installed anywhere */
-        ADD("--perms", "0755", "--dir", "/run/cx", "--ro-bind", self, "/run/cx/cx-restore");
+        ADD("--perms", "0755", "--dir", "/cx", "--ro-bind", self, "/cx/cx-restore");
     ADD("--bind", tmp, "/tmp", "--bind", tmp, "/var/tmp", "--chdir", "/tmp/work");
     json_array_foreach (words, at, word) {
         const char *text = json_string_value(word), *value = strstr(text, "=/");
@@ -127,8 +127,7 @@ static bool enter_sandbox(const cx_list *sandbox, const cx_user *user, const cx_
         ADD("--cap-drop", "ALL", "--as-pid-1", "--", "/bin/sh", "-c", "\"$@\"; exit", "drill");
     }
     ADD("/usr/bin/env", "-i",
-        "PATH=/run/cx:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-        "LANG=C.UTF-8");
+        "PATH=/cx:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG=C.UTF-8");
     for (size_t i = 0; i < env->count; i++)
         if (strchr(env->items[i], '=') != NULL)
             cx_list_add(argv, env->items[i]);
