@@ -63,7 +63,6 @@ static bool follow_mariadb(cx_dump_list *list, const char *text, bool *ends)
 {
     static const char use[] = "USE `";
 
-    *ends = false;
     if (strcmp(text, "DELIMITER ;;\n") == 0 || strcmp(text, "DELIMITER ;\n") == 0)
         list->is_in_program = cx_ends_with(text, ";;\n");
     if (list->is_in_program || text[0] == '(')
@@ -97,7 +96,7 @@ static bool end_span(cx_dump_list *list, cx_dump_cut *cut, void *arg, cx_err *er
 
 static bool take_item(cx_dump_list *list, cx_dump_cut *cut, void *arg, cx_err *err)
 {
-    bool ends;
+    bool ends = false;
     const bool may_begin =
         (list->scan.is_mariadb ? follow_mariadb : follow_postgresql)(list, list->scan.start, &ends);
 

@@ -10,7 +10,7 @@
 source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
 
 trial_link=$copy_run/trial # in the copy, it leads to the $scratch that was handed in
-hand_over_seconds=10        # for its stops and its backups of files
+hand_over_seconds=10       # for its stops and its backups of files
 
 # ---- in the copy
 
