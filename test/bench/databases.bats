@@ -10,10 +10,11 @@ setup_file() {
 on_host() { on node-1 env "KIND=$KIND" "SHAPE=$SHAPE" bash /root/database-host "$@" </dev/null; }
 
 @test "a database beside its own programs" {
-    local tenths
+    local tenths suite=()
     PARTS=""
     [[ $KIND != container ]] || PARTS=docker-databases
-    build_parts
+    if [[ $KIND == mariadb ]]; then suite=(bookworm); fi # Debian 13 has no myloader
+    build_parts "${suite[@]}"
     install "$BATS_TEST_DIRNAME/database-host" "$MACHINES/node-1/root"
     on_host install_server >&2
     install_cx node-1
