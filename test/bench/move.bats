@@ -76,7 +76,7 @@ build_shop() {
 }
 
 @test "a move with a database of 1 GB, also by the commit in RELEASE" {
-    [[ $PART == database ]] || skip
+    [[ $MEASURED == database ]] || skip
     [[ -z $RELEASE ]] || PACKAGE=$("$CX_ROOT/test/journeys/package" "$RELEASE")
     build_shop 10
     set_up_watched_server
@@ -84,7 +84,7 @@ build_shop() {
 }
 
 @test "a move beside a recovery, and a move of five times the files" {
-    [[ $PART == files ]] || skip
+    [[ $MEASURED == files ]] || skip
     build_shop 1
     add_bulk node-1 1 1
     set_up_watched_server

@@ -101,7 +101,7 @@ take_judgement() {
 measure_dumps() {
     local name
     for name in $(list_saved_services); do
-        choose_backup "$name" && read_plan "$name" && has_component "$name" streams || continue
+        if ! choose_backup "$name" || ! read_plan "$name" || ! has_component "$name" streams; then continue; fi
         cx-backup ls "${backup_options[@]}" --component streams --config /dev/null 2>/dev/null </dev/null |
             jq --arg id "$backup_id" '(.mtime[:19] + "Z" | fromdate) - ($id[:16] | strptime("%Y%m%dT%H%M%SZ") | mktime)' || true
     done | jq -s '. + [0] | max'
