@@ -13,7 +13,7 @@ enum { READ_SIZE = 64 * 1024 }; /* mawk searches a longer record again and again
 struct splitting {
     cx_dump_scan scan;
     cx_buffer records;
-    size_t whole; /* of their bytes; the rest waits for its end */
+    size_t ended_bytes; /* of these; the rest waits for its end */
 };
 
 static void free_splitting(struct splitting *splitting)
@@ -40,12 +40,13 @@ static bool split_block(struct splitting *splitting, cx_bytes block, cx_err *err
             records->data[records->size - 1] = '\0';
         else
             cx_buffer_add(records, "\0", item == CX_DUMP_LAST_ROWS ? 2 : 1);
-        splitting->whole = records->size;
+        splitting->ended_bytes = records->size;
     }
-    if (!cx_write_all(STDOUT_FILENO, (cx_bytes){records->data, splitting->whole}, "stdout", err))
+    if (!cx_write_all(STDOUT_FILENO, (cx_bytes){records->data, splitting->ended_bytes}, "stdout",
+                      err))
         return false;
-    cx_buffer_consume(records, splitting->whole);
-    splitting->whole = 0;
+    cx_buffer_consume(records, splitting->ended_bytes);
+    splitting->ended_bytes = 0;
     return true;
 }
 
