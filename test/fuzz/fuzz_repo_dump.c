@@ -30,7 +30,7 @@ static bool cut_nothing(void *arg, int64_t at, size_t *piece_count, cx_err *err)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer whole = {0}, bytewise = {0}, text = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer at_once = {0}, bytewise = {0}, text = {0};
     CX_AUTO(cx_dump_list_free) cx_dump_list list = {0};
     cx_piece_id pieces[PIECE_COUNT] = {0};
     size_t count = PIECE_COUNT;
@@ -38,10 +38,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     cx_err err;
 
     cx_buffer_add(&text, data, size);
-    list_items(cx_buffer_bytes(&text), size, &whole);
+    list_items(cx_buffer_bytes(&text), size, &at_once);
     list_items(cx_buffer_bytes(&text), 1, &bytewise);
     cx_dump_list_narrow((const char *)text.data, "shop", pieces, &count, &bytes);
-    if (!cx_bytes_equal(cx_buffer_bytes(&whole), cx_buffer_bytes(&bytewise)) ||
+    if (!cx_bytes_equal(cx_buffer_bytes(&at_once), cx_buffer_bytes(&bytewise)) ||
         count > PIECE_COUNT || bytes < 0 ||
         !cx_dump_list_add(&list, cx_buffer_bytes(&text), cut_nothing, NULL, &err))
         abort();
