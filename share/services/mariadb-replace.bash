@@ -11,16 +11,17 @@
 # named lock, and a second one has sent the statements that wait for that lock and then read the accounts again.
 # shellcheck shell=bash
 
+# shellcheck source=share/services/mariadb-readable.sh
+source "${BASH_SOURCE[0]%/*}/mariadb-readable.sh"
+
 fence_guard="" # the pid of the second session's client
 own_accounts="'mysql', 'debian-sys-maint', 'mariadb.sys', 'mysql.sys', 'mysql.session', 'mysql.infoschema'"
 
 # analyze_tables [DATABASE…]: of these, or of all. InnoDB would renew its statistics only some time after a load. A table that
 # can't be analyzed has its data all the same.
 analyze_tables() {
-    local name names=NULL
-    for name; do names+=", x'$(printf %s "$name" | od -An -v -tx1 | tr -d ' \n')'"; done
-    run_sql <<<"SELECT CONCAT('ANALYZE LOCAL TABLE \`', REPLACE(table_schema, '\`', '\`\`'), '\`.\`', REPLACE(table_name, '\`', '\`\`'), '\`;')
-        FROM information_schema.tables WHERE engine = 'InnoDB' AND table_schema <> 'mysql' AND ($# = 0 OR CAST(table_schema AS BINARY) IN ($names))" |
+    run_sql <<<"SELECT CONCAT('ANALYZE LOCAL TABLE ', $(quote_name table_schema table_name), ';') FROM information_schema.tables
+        WHERE engine = 'InnoDB' AND table_schema <> 'mysql' AND ($# = 0 OR CAST(table_schema AS BINARY) IN ($(list_hex "$@")))" |
         run_sql >/dev/null || true
 }
 

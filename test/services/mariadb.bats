@@ -99,6 +99,7 @@ shop_state() {
     grep -q 'since the backup' "$(grep -o '/[^ ]*\.sql' <<<"$output")"
     assert_equal "$(sql -u app -pfirst my_shop -e 'SELECT * FROM total; SHOW TABLES' | xargs)" '1 notes total'
     assert_equal "$(sql staging -e 'SELECT @@max_allowed_packet')" 1048576
+    assert_equal "$(sql mysql -e "SELECT n_rows FROM innodb_table_stats WHERE database_name = 'my_shop' AND table_name = 'notes'")" 1
     sql -u other -e 'DO 1'
 }
 
