@@ -84,10 +84,25 @@ void cx_running_end(cx_running **owner, bool is_silent)
 /* ---- those of others */
 
 struct listing {
+    const cx_repo *repo;
+    const cx_stored_backups *stored;
+    cx_writers_scope scope;
     cx_writers *writers;
     size_t prefix_size;
     cx_map *numbers; /* of the writers by id, from 1 */
 };
+
+static bool is_in_scope(const struct listing *listing, const char *id)
+{
+    CX_AUTO(cx_free) char *name = cx_backup_name(id, listing->repo->node_id);
+
+    if (listing->scope == CX_WRITERS_ALL)
+        return true;
+    for (size_t i = 0; i < listing->stored->count; i++)
+        if (listing->stored->items[i].is_complete && strcmp(listing->stored->items[i].id, id) == 0)
+            return false;
+    return cx_repo_has_name(listing->repo, &(cx_stored_backup){.name = name});
+}
 
 static bool add_object(const cx_object *object, void *arg, cx_err *err)
 {
@@ -98,7 +113,7 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
     cx_writer *writer;
 
     (void)err;
-    if (id == NULL)
+    if (id == NULL || !is_in_scope(listing, id))
         return true;
     if (cx_map_get(listing->numbers, id) == NULL) {
         writers->items = cx_realloc(writers->items, writers->count + 1, sizeof *writers->items);
@@ -115,15 +130,16 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
     return true;
 }
 
-bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored, int64_t now_ms,
-                     cx_writers *writers, cx_err *err)
+bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored, cx_writers_scope scope,
+                     int64_t now_ms, cx_writers *writers, cx_err *err)
 {
     CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "v2/running/");
     CX_AUTO(cx_map_close) cx_map *numbers = cx_map_open();
 
     cx_writers_free(writers);
     if (!cx_dest_list(repo->dest, prefix, add_object,
-                      &(struct listing){writers, strlen(prefix), numbers}, err))
+                      &(struct listing){repo, stored, scope, writers, strlen(prefix), numbers},
+                      err))
         return false;
     for (size_t i = 0; i < writers->count; i++) {
         cx_writer *writer = &writers->items[i];

@@ -32,9 +32,16 @@ typedef struct cx_writers {
     size_t count;
 } cx_writers;
 
-/* Every run that has left an object. `stored` are all backups, and now_ms is of the storage's clock. */
-CX_MUST_CHECK bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored, int64_t now_ms,
-                                   cx_writers *writers, cx_err *err);
+/* Each run costs a round trip, and nearly all have ended with a backup. */
+typedef enum cx_writers_scope {
+    CX_WRITERS_ALL,
+    CX_WRITERS_UNFINISHED, /* those of the repository's name that have no backup */
+} cx_writers_scope;
+
+/* The runs that have left an object. `stored` are the backups of the scope, and now_ms is of the storage's clock. */
+CX_MUST_CHECK bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored,
+                                   cx_writers_scope scope, int64_t now_ms, cx_writers *writers,
+                                   cx_err *err);
 /* Removes the objects of those that are gone. None of these can finish a backup afterwards. */
 CX_MUST_CHECK bool cx_writers_clear(cx_repo *repo, const cx_writers *writers, cx_err *err);
 /* Whether all that are alive have seen this mark; NULL: whether none is alive. */

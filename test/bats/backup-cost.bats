@@ -88,3 +88,16 @@ save_rows() {
     assert_json '.facts.destinations | map(.ok)' '[true]'
     (($(jq -s 'map(.served) | add' s3/requests) < 500000))
 }
+
+@test "the status reads nothing of the runs that have their backup" {
+    start_s3_mock
+    for _ in 1 2; do
+        save
+        save_rows 0
+    done
+    : >s3/requests
+
+    run -0 cx-backup status --repo "$repo"
+
+    assert_equal "$(jq -s 'map(.path | select(test("/v2/running/[^&]*[.]0"))) | length' s3/requests)" 0
+}

@@ -147,7 +147,8 @@ static bool read_writers(void *arg, cx_err *err)
 {
     struct prune *prune = arg;
 
-    return cx_writers_read(prune->spec->repo, &prune->stored, prune->now_ms, &prune->writers, err);
+    return cx_writers_read(prune->spec->repo, &prune->stored, CX_WRITERS_ALL, prune->now_ms,
+                           &prune->writers, err);
 }
 
 static bool open_segments(void *prune, cx_err *err)

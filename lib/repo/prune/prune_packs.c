@@ -157,7 +157,8 @@ static bool count_latecomers(struct prune *prune, cx_err *err)
     CX_AUTO(cx_map_close) cx_map *known = cx_map_open();
     bool is_listed = false; /* what the latecomers have stored */
 
-    if (!cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err) ||
+    if (!cx_writers_read(repo, &prune->stored, CX_WRITERS_ALL, prune->now_ms, &prune->writers,
+                         err) ||
         !cx_prune_check_lock(prune, 0, err) || !cx_writers_clear(repo, &prune->writers, err) ||
         !cx_repo_every_backup(repo, &now, err))
         return false;
@@ -217,7 +218,7 @@ static bool delete_unmarked(struct prune *prune, cx_err *err)
                cx_hint(err, "prune again when it has ended, or has been silent for an hour");
     find_unmarked(prune, &unused);
     if (!delete_objects(prune, &unused, CX_PRUNE_BATCH / 2, err) ||
-        !cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err))
+        !cx_writers_read(repo, &prune->stored, CX_WRITERS_ALL, prune->now_ms, &prune->writers, err))
         return false;
     for (size_t i = 0; i < prune->writers.count; i++)
         prune->writers.items[i].is_gone |= prune->writers.items[i].is_alive;

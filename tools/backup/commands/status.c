@@ -102,18 +102,14 @@ static bool find_writer(cx_repo *repo, const cx_stored_backups *stored, int64_t 
     CX_AUTO(cx_writers_free) cx_writers writers = {0};
     const cx_writer *found = NULL;
 
-    if (!cx_writers_read(repo, stored, now_ms, &writers, err))
+    if (!cx_writers_read(repo, stored, CX_WRITERS_UNFINISHED, now_ms, &writers, err))
         return false;
-    for (const cx_writer *writer = writers.items; writer < writers.items + writers.count;
-         writer++) {
-        CX_AUTO(cx_free) char *name = cx_backup_name(writer->id, repo->node_id);
-
-        if (writer->holder != NULL && cx_repo_has_name(repo, &(cx_stored_backup){.name = name}) &&
+    for (const cx_writer *writer = writers.items; writer < writers.items + writers.count; writer++)
+        if (writer->holder != NULL &&
             (writer->is_alive ||
              (found == NULL && (stored->count == 0 ||
                                 writer->began_ms > stored->items[stored->count - 1].arrived_ms))))
             found = writer;
-    }
     if (found == NULL)
         return cx_repo_lock_show(repo, holder, err);
     *holder = json_incref(found->holder);
