@@ -3,6 +3,8 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+asked_host="" sign_of_life="" # see ask_likely_host: whom it has asked, and the descriptor of the answer
+
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"
 }
@@ -107,12 +109,14 @@ read_members() {
     [[ -z $blocker ]]
 }
 
+# find_living [COMMAND]: COMMAND begins other questions, to which a lost host is as long silent.
 find_living() {
     local known address deadline=$((SECONDS + 30))
     tick "ask the hosts of the cluster"
     kit_owner "$kit_dir" "$scratch/owner"
     # With --at or --as-of, the survey lacks what the hosts have stored since. A second cluster must not come of that.
     if [[ -n ${option[at]}${option[as_of]} ]]; then survey_present; fi >"$scratch/present.json"
+    "$@"
     known=$(known_addresses)
     ask_through "$(jq -r '.[0] // ""' <<<"$known")"
     : >"$scratch/answers"
@@ -151,13 +155,28 @@ refuse_unseen_members() {
     fi
 }
 
+may_host_live() { [[ ! -e $CX_CONFIG.recovering ]] && ! ${option[rehearse]} && ! is_recovered; }
+
+# ask_likely_host: begins to ask the host that was named, or the only one, for a sign of life.
+ask_likely_host() {
+    local name=${option[node_id]:-$(jq -r 'select(.hosts | length == 1).hosts[0].node_id' "$scratch/survey.json")}
+    is_id "$name" && may_host_live || return 0
+    asked_host=$name
+    exec {sign_of_life}< <(find_sign_of_life "$name" 2>/dev/null)
+}
+
 # refuse_living_hosts: a cluster that begins again gives up the other hosts, too. Those may have been installed anew at their
 # addresses, so only their own keys count.
 refuse_living_hosts() {
     local name reason
-    if [[ -e $CX_CONFIG.recovering ]] || ${option[rehearse]}; then return 0; fi
+    may_host_live || return 0
     tick "ask whether ${option[node_id]} still lives"
-    reason=$(find_sign_of_life "${option[node_id]}")
+    if [[ $asked_host == "${option[node_id]}" ]]; then
+        reason=$(cat <&"$sign_of_life")
+        exec {sign_of_life}<&-
+    else
+        reason=$(find_sign_of_life "${option[node_id]}")
+    fi
     unless_forced exists "${option[node_id]} seems to be alive" \
         "to replace it: sudo caxton move --kit FILE. To try a recovery: --rehearse. Otherwise switch it off, or add --force"
     reason=$(for name in $(plan_value 'select(.lost == "cluster").others[]' | ids_only); do
