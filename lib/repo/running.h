@@ -32,7 +32,7 @@ typedef struct cx_writers {
     size_t count;
 } cx_writers;
 
-/* Each run costs a round trip, and nearly all have ended with a backup. */
+/* Which runs are read. Each costs a round trip, and nearly all have ended with a backup. */
 typedef enum cx_writers_scope {
     CX_WRITERS_ALL,
     CX_WRITERS_UNFINISHED, /* those of the repository's name that have no backup */

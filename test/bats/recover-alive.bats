@@ -31,6 +31,7 @@ refuse() {
         [[ ! -e survey.json ]] || cp survey.json "$scratch"
         echo '{"lost": "cluster", "others": ["db"]}' >"$scratch/recovery.json"
         option[node_id]=web lost=(web)
+        [[ -z ${ASKS_EARLY-} ]] || ask_only_host
         refuse_living_hosts
 END
     IS_OWN=${IS_OWN-} HOST=$sshd_host PORT=$sshd_port CX_CONFIG=$PWD/config.yaml lib=$CX_ROOT/libexec/lib bash inside --yes "${@:2}"
@@ -50,6 +51,16 @@ END
     save_host db sshd/ed25519.pub
     run -73 refuse recover
     refuse recover --rehearse
+}
+
+@test "alive: the only host is asked early, with the same results" {
+    jq '.hosts |= .[:1]' survey.json >one.json
+    mv one.json survey.json
+    save_host web sshd/ed25519.pub
+    ASKS_EARLY=yes run -73 refuse recover
+    ASKS_EARLY=yes refuse recover --rehearse
+    save_host web sshd/key.pub
+    ASKS_EARLY=yes refuse recover
 }
 
 @test "alive: behind a firewall for ssh, another port of the host counts, unless a stranger's sshd has the address" {

@@ -3,7 +3,7 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-asked_host="" sign_of_life="" # see ask_likely_host: whom it has asked, and the descriptor of the answer
+asked_host="" asking_pid="" # of ask_only_host
 
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"
@@ -109,7 +109,7 @@ read_members() {
     [[ -z $blocker ]]
 }
 
-# find_living [COMMAND]: COMMAND begins other questions, to which a lost host is as long silent.
+# find_living [COMMAND]: COMMAND starts other questions in the background, so that the waits for a lost host overlap.
 find_living() {
     local known address deadline=$((SECONDS + 30))
     tick "ask the hosts of the cluster"
@@ -131,6 +131,7 @@ find_living() {
     read_members || true
     ask_nodes "$(jq -c --argjson known "$known" '[.members[] | select(.status == "alive").api_addr | strings] - $known' "$scratch/members.json")"
     read_members && return
+    asked_host="" # a host that reboots may be back after this wait
     say "waiting until the cluster notices the loss of $blocker"
     until read_members || ((SECONDS >= deadline)); do nap 0.5; done
 }
@@ -155,25 +156,26 @@ refuse_unseen_members() {
     fi
 }
 
-may_host_live() { [[ ! -e $CX_CONFIG.recovering ]] && ! ${option[rehearse]} && ! is_recovered; }
+needs_life_check() { [[ ! -e $CX_CONFIG.recovering ]] && ! ${option[rehearse]}; }
 
-# ask_likely_host: begins to ask the host that was named, or the only one, for a sign of life.
-ask_likely_host() {
-    local name=${option[node_id]:-$(jq -r 'select(.hosts | length == 1).hosts[0].node_id' "$scratch/survey.json")}
-    is_id "$name" && may_host_live || return 0
-    asked_host=$name
-    exec {sign_of_life}< <(find_sign_of_life "$name" 2>/dev/null)
+# ask_only_host: begins to ask for a sign of life, if the storage knows one host. Such a node has its ports closed, so the answer is
+# nearly always needed. If it is not, the question ends by its own time limits.
+ask_only_host() {
+    needs_life_check && ! is_recovered || return 0
+    asked_host=$(jq -r 'select(.hosts | length == 1).hosts[0].node_id' "$scratch/survey.json" | ids_only)
+    [[ -n $asked_host ]] || return 0
+    find_sign_of_life "$asked_host" >"$scratch/sign-of-life" 2>/dev/null &
+    asking_pid=$!
 }
 
 # refuse_living_hosts: a cluster that begins again gives up the other hosts, too. Those may have been installed anew at their
 # addresses, so only their own keys count.
 refuse_living_hosts() {
     local name reason
-    may_host_live || return 0
+    needs_life_check || return 0
     tick "ask whether ${option[node_id]} still lives"
-    if [[ $asked_host == "${option[node_id]}" ]]; then
-        reason=$(cat <&"$sign_of_life")
-        exec {sign_of_life}<&-
+    if [[ -n $asking_pid ]] && wait "$asking_pid" && [[ $asked_host == "${option[node_id]}" ]]; then
+        reason=$(<"$scratch/sign-of-life")
     else
         reason=$(find_sign_of_life "${option[node_id]}")
     fi

@@ -55,6 +55,7 @@ scratch_own=(
     kit-config.json # the configuration in the kit
     present.json    # the storage as it is now, in spite of --as-of
     "sshd-*"        # the host keys and facts of a host that seems lost
+    sign-of-life    # what the only host has answered
     answers         # what the known addresses have answered
     members.json    # the members that a living node knows
     backups.json    # the backups to restore
