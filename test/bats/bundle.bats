@@ -165,6 +165,7 @@ plant() {
     assert_json '[.collectors[] | select(.ok) | .name]' '["logs","config","system"]'
     assert_json '[.nodes[] | select(.answered | not) | .node_id]' '["node-2"]'
     assert_json '[.absent[].node_id]' '["node-3"]'
+    assert_json '[.missing_logs[].node_id]' '["node-2","node-3"]'
     run --separate-stderr cx-bundle inspect "$BUNDLE"
     assert_success
     assert_json '[.partial, .absent[0].status]' '[true,"failed"]'

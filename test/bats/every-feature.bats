@@ -246,15 +246,20 @@ is_silenced() {
     node_answers 3
 }
 
-@test "bundle: it has the logs and every node's state, and no secret" {
+@test "bundle: it has the logs and every node's state, its command fetches another host's logs, and neither has a secret" {
     edit secrets/password <<<"correct-horse-battery"
     echo "a program has logged correct-horse-battery" >old/node-1/log/careless.log
+    echo "node-2 has logged correct-horse-battery" >old/node-2/log/careless.log
 
-    caxton_on 1 debug bundle --all --output bundle.tar.gz
+    caxton_on 1 debug bundle --all --output bundle.tar.gz >result
+    assert_equal "$(jq -r '.missing_logs[].node_id' result | xargs)" "node-2 node-3"
+    on old/node-1 bash -c "$(jq -r '.missing_logs[0].command' result)"
 
     mkdir bundle
     tar -xzf bundle.tar.gz -C bundle
     assert_equal "$(jq -r .node_id bundle/*/nodes/*/node.json | xargs)" "node-1 node-2 node-3"
+    tar -xzf caxton-debug-node-2.tar.gz -C bundle
+    grep "node-2 has logged" bundle/*/host/logs/careless.log
     grep "a program has logged" bundle/*/host/logs/careless.log
     run -1 grep -rF -e correct-horse-battery -e "$(sed -n 2p old/node-1/certs/node.key)" bundle
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/shell_word.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "bundle.h"
@@ -36,7 +37,8 @@ static const cx_option options[] = {
      "only logs and messages of this last period"},
     CX_TARGET_OPTIONS(OPTIONS, target),
     {"output", CX_TEXT(OPTIONS, output), "FILE", NULL,
-     "a .tar.gz or .tar.zst; default caxton-debug-NODE-TIME.tar.gz here"},
+     "a .tar.gz or .tar.zst, or - for a .tar.gz on stdout; default caxton-debug-NODE-TIME.tar.gz "
+     "here"},
     {"obfuscate", CX_FLAG(OPTIONS, obfuscate), NULL, NULL,
      "replace addresses and host names; the map stays beside FILE"},
     {"encrypt-to", CX_LIST(OPTIONS, encrypt_to), "RECIPIENT", NULL,
@@ -72,6 +74,7 @@ typedef struct making {
     char *output, *folder;
     bundle_compression compression;
     json_t *collectors;
+    bool is_for_stdout;
     bool failed; /* a collector, wholly or in part */
 } making;
 
@@ -139,7 +142,12 @@ static bool choose_names(making *job, cx_err *err)
     job->output = job->option->output != NULL ? cx_strdup(job->option->output)
                                               : cx_format("%s.tar.gz%s", job->folder,
                                                           job->recipients.count > 0 ? ".age" : "");
-    return bundle_compression_of(job->output, &job->compression, err);
+    job->is_for_stdout = strcmp(job->output, "-") == 0;
+    if (!job->is_for_stdout)
+        return bundle_compression_of(job->output, &job->compression, err);
+    job->compression = BUNDLE_GZIP;
+    return !isatty(STDOUT_FILENO) || cx_fail(err, CX_USAGE, "--output -: stdout is a terminal") ||
+           cx_hint(err, "add > FILE.tar.gz, or name the file with --output");
 }
 
 /* ---- where it is from */
@@ -304,6 +312,56 @@ static json_t *nodes_json(const bundle_source *source)
     return nodes;
 }
 
+/* Returns the command that fetches the bundle of another host, with the options that limit and protect this one. */
+static char *make_fetch_command(const making *job, const char *node_id)
+{
+    const struct collect_options *option = job->option;
+    CX_AUTO(cx_free)
+    char *service = option->service != NULL ? cx_shell_word(option->service) : NULL;
+    char duration[CX_TIME_TEXT_SIZE];
+    cx_buffer command = {0};
+    cx_err ignored;
+
+    /* People paste this command, and a node that was named by its address has no id here. */
+    if (!cx_check_id("node", node_id, &ignored))
+        node_id = "NODE";
+    cx_buffer_addf(&command, "caxton on-node %s -- cx-bundle collect --duration %s%s%s%s", node_id,
+                   cx_duration_text(option->duration_ms, duration),
+                   option->logs ? " --include-logs" : "", option->config ? " --include-config" : "",
+                   option->obfuscate ? " --obfuscate" : "");
+    if (service != NULL)
+        cx_buffer_addf(&command, " --service %s", service);
+    for (size_t i = 0; i < option->encrypt_to.count; i++)
+        cx_buffer_addf(&command, " --encrypt-to %s", option->encrypt_to.items[i]);
+    cx_buffer_addf(&command, " --output - > caxton-debug-%s.tar.gz%s", node_id,
+                   job->recipients.count > 0 ? ".age" : "");
+    return cx_buffer_take_text(&command);
+}
+
+static void add_missing_log(const making *job, const char *name, json_t *missing)
+{
+    CX_AUTO(cx_free) char *command = make_fetch_command(job, name);
+
+    if (cx_config_is_workstation(job->config) || strcmp(name, job->config->node_id) != 0)
+        json_array_append_new(missing, json_pack("{s:o, s:o}", "node_id", cx_json_text(name),
+                                                 "command", cx_json_text(command)));
+}
+
+/* Lists the other chosen hosts, if logs are wanted. The API gives no logs, since only root and the group caxton may read them. */
+static json_t *list_missing_logs(const making *job)
+{
+    json_t *missing = json_array(), *member;
+    size_t at;
+
+    if (cx_json_find(job->collectors, "name", "logs") == NULL && job->option->service == NULL)
+        return missing;
+    for (size_t i = 0; i < job->source.nodes.count; i++)
+        add_missing_log(job, cx_api_node_name(&job->source.nodes.items[i]), missing);
+    json_array_foreach (job->source.absent, at, member)
+        add_missing_log(job, cx_json_text_or_empty(member, "node_id"), missing);
+    return missing;
+}
+
 static bool is_partial(const making *job)
 {
     return job->failed || job->sink.full || json_array_size(job->source.absent) > 0;
@@ -314,16 +372,14 @@ static json_t *make_manifest(const making *job)
     char duration[CX_TIME_TEXT_SIZE];
 
     return json_pack(
-        "{s:s, s:i, s:o, s:s, s:s, s:s, s:s, s:b, s:b, s:b, s:O, s:o, s:O, s:O, s:O, s:o, s:s}",
+        "{s:s, s:i, s:o, s:s, s:s, s:s, s:s, s:b, s:b, s:b, s:O, s:o, s:O, s:O, s:O, s:o, s:o}",
         "bundle", job->folder, "format", 1, "created_at", cx_json_time(job->sink.started_wall_ms),
         "version", cx_version, "cluster", job->config->cluster, "node_id", job->config->node_id,
         "duration", cx_duration_text(job->source.duration_ms, duration), "redacted",
         job->sink.redact, "obfuscated", job->sink.obfuscator != NULL, "partial", is_partial(job),
         "collectors", job->collectors, "nodes", nodes_json(&job->source), "absent",
         job->source.absent, "files", job->sink.files, "skipped", job->sink.skipped, "redactions",
-        bundle_kinds(&job->sink.redactions), "remark",
-        "logs, configuration and system are those of the host where the bundle was made: the API "
-        "does not give them for other hosts");
+        bundle_kinds(&job->sink.redactions), "missing_logs", list_missing_logs(job));
 }
 
 static bool fill_archive(making *job, int fd, cx_err *err)
@@ -397,25 +453,51 @@ static bool save_map(const making *job, json_t *document, cx_err *err)
     return cx_replace(path, 0600, cx_bytes_of(text), err);
 }
 
-/* With recipients the plain archive exists in memory alone. */
-static bool make_bundle(making *job, json_t *document, cx_err *err)
+/* The archive is made in memory if `fd` must not get it unchecked, or unencrypted. */
+static bool write_bundle(making *job, int fd, cx_err *err)
 {
-    CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
     CX_AUTO(cx_fd_close) int memory = -1;
     CX_AUTO(bundle_unmap) cx_bytes archive = {0};
-    bool sealed = job->recipients.count > 0;
+    bool is_in_memory = job->recipients.count > 0 || job->is_for_stdout;
 
-    if (!cx_stage_open(job->output, 0600, &stage, err))
-        return false;
-    if (sealed && (memory = memfd_create("bundle", MFD_CLOEXEC)) < 0)
+    if (is_in_memory && (memory = memfd_create("bundle", MFD_CLOEXEC)) < 0)
         return cx_fail_errno(err, "memory for the archive");
-    if (!fill_archive(job, sealed ? memory : stage->fd, err) ||
-        !bundle_map(sealed ? memory : stage->fd, job->output, &archive, err) ||
-        !is_clean(job, archive, err) || (sealed && !seal_into(job, archive, stage->fd, err)) ||
-        !describe_file(job, stage->fd, document, err) ||
-        (job->sink.obfuscator != NULL && !save_map(job, document, err)))
+    if (!fill_archive(job, is_in_memory ? memory : fd, err) ||
+        !bundle_map(is_in_memory ? memory : fd, job->output, &archive, err) ||
+        !is_clean(job, archive, err))
         return false;
-    return cx_stage_commit(stage, err);
+    if (job->recipients.count > 0)
+        return seal_into(job, archive, fd, err);
+    return !is_in_memory || cx_write_all(fd, archive, "stdout", err);
+}
+
+static bool save_bundle(making *job, json_t *document, cx_err *err)
+{
+    CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
+
+    return cx_stage_open(job->output, 0600, &stage, err) && write_bundle(job, stage->fd, err) &&
+           describe_file(job, stage->fd, document, err) &&
+           (job->sink.obfuscator == NULL || save_map(job, document, err)) &&
+           cx_stage_commit(stage, err);
+}
+
+/* The archive takes the place of the result, so what it lacks is said on stderr. */
+static bool print_bundle(making *job, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *missing = NULL;
+    const json_t *host;
+    size_t at;
+
+    if (!write_bundle(job, STDOUT_FILENO, err))
+        return false;
+    missing = list_missing_logs(job);
+    json_array_foreach (missing, at, host)
+        cx_remark(job->run, "the bundle lacks the logs of %s: %s",
+                  cx_json_text_or_empty(host, "node_id"), cx_json_text_or_empty(host, "command"));
+    job->run->answer_no = is_partial(job);
+    if (job->run->answer_no)
+        cx_remark(job->run, "the bundle is written, but incomplete: its manifest.json says why");
+    return true;
 }
 
 static void add_results(making *job, json_t *document)
@@ -428,6 +510,7 @@ static void add_results(making *job, json_t *document)
                             bundle_kinds(&job->sink.redactions), "collectors", job->collectors,
                             "nodes", nodes_json(&job->source), "absent", job->source.absent,
                             "skipped", job->sink.skipped));
+    json_object_set_new(document, "missing_logs", list_missing_logs(job));
 }
 
 static bool collect(cx_run *run, const void *parsed, cx_err *err)
@@ -437,12 +520,14 @@ static bool collect(cx_run *run, const void *parsed, cx_err *err)
 
     if (!prepare_job(&job, err))
         return false;
+    if (job.is_for_stdout && !run->dry_run)
+        return print_bundle(&job, err);
     document = json_pack("{s:b, s:o}", "changed", 1, "output", cx_json_text(job.output));
     if (run->dry_run) {
         for (size_t i = 0; i < CX_COUNT(steps); i++)
             if (is_wanted(job.option, &steps[i]))
                 json_array_append_new(job.collectors, json_pack("{s:s}", "name", steps[i].name));
-    } else if (!make_bundle(&job, document, err)) {
+    } else if (!save_bundle(&job, document, err)) {
         return false;
     }
     add_results(&job, document);
@@ -459,13 +544,15 @@ const cx_command bundle_collect = {
     .summary = "collect logs, metrics, configuration, messages and state in one file",
     .description =
         "Metrics, messages and state come from the API: of this host's node, of --node, or with "
-        "--all of every alive member. Logs, configuration and system are those of this host. "
+        "--all of every alive member. Logs, configuration and system are those of this host: for "
+        "each other one, `missing_logs` has the command that fetches its own bundle. "
         "Without any --include-… everything is collected, with --service only that service; state "
         "and system are always part of it. A collector that fails or passes --collector-timeout, "
         "and a node that does not answer, are named in the bundle; the others go on, and the exit "
         "status is 1. Secrets are removed: this host's own, and those recognised by their form or "
         "field name. The content of messages is left out. The finished file is read back, and is "
-        "not published if there is still a secret in it. An existing --output is replaced.",
+        "not published if there is still a secret in it. An existing --output is replaced. "
+        "With --output -, no result is printed, and --obfuscate keeps no map.",
     .options = options,
     .options_size = sizeof(struct collect_options),
     .changes = true,

@@ -49,9 +49,9 @@ static json_t *kinds_looked_for(void)
 
 static json_t *summarize_check(const bundle_check *check, const char *path)
 {
-    static const char *const keys[] = {"bundle",  "created_at", "version",  "cluster",
-                                       "node_id", "duration",   "redacted", "obfuscated",
-                                       "partial", "collectors", "nodes",    "absent"};
+    static const char *const keys[] = {
+        "bundle",     "created_at", "version",    "cluster", "node_id", "duration",    "redacted",
+        "obfuscated", "partial",    "collectors", "nodes",   "absent",  "missing_logs"};
     json_t *document =
         json_pack("{s:o, s:b, s:b, s:b, s:I, s:o}", "file", cx_json_text(path), "ok",
                   check->secrets.total == 0 && json_array_size(check->damaged) == 0 &&
@@ -78,8 +78,8 @@ static json_t *summarize_check(const bundle_check *check, const char *path)
 /* For people: the files are the table. */
 static void shorten_summary(json_t *document)
 {
-    static const char *const hidden[] = {"secret_kinds", "collectors", "nodes",
-                                         "absent",       "found",      "damaged"};
+    static const char *const hidden[] = {"secret_kinds", "collectors", "nodes",       "absent",
+                                         "found",        "damaged",    "missing_logs"};
 
     for (size_t i = 0; i < CX_COUNT(hidden); i++)
         json_object_del(document, hidden[i]);
