@@ -157,6 +157,21 @@ type_command() {
     findings_are ''
 }
 
+@test "the runbook makes a new backup of a service whose last one has failed" {
+    set_up_node
+    echo rows >rows
+    echo "{user: $(id -un), backup: {streams: {dump: {save: [/bin/cat, $PWD/rows]}}}}" >etc/services/shop.yaml
+    cx-backup create --all-names
+    mv rows away
+    run ! cx-backup create --service shop
+    run ! "$CX_ROOT/runbooks/backup-failure" --yes
+
+    mv away rows
+    "$CX_ROOT/runbooks/backup-failure" --yes
+
+    cx-backup status
+}
+
 @test "backups that the other machine does not prune are reported" {
     need faketime
     set_up_node 'pruned_elsewhere: true'
