@@ -325,8 +325,8 @@ static char *make_fetch_command(const making *job, const char *node_id)
     /* People paste this command, and a node that was named by its address has no id here. */
     if (!cx_check_id("node", node_id, &ignored))
         node_id = "NODE";
-    cx_buffer_addf(&command, "caxton on-node %s -- cx-bundle collect --duration %s%s%s%s", node_id,
-                   cx_duration_text(option->duration_ms, duration),
+    cx_buffer_addf(&command, "caxton on-node %s -- caxton debug bundle --duration %s%s%s%s",
+                   node_id, cx_duration_text(option->duration_ms, duration),
                    option->logs ? " --include-logs" : "", option->config ? " --include-config" : "",
                    option->obfuscate ? " --obfuscate" : "");
     if (service != NULL)
