@@ -606,6 +606,20 @@ paths:
                   changes: {type: array, items: {type: object}}
                   watched: {type: boolean, description: the watcher runs}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/tasks:
+    get:
+      summary: The newest report of each maintenance task of this host. A viewer does not see what the findings say.
+      responses:
+        "200":
+          description: As in cx-health-tasks.json, where the client adds the node's id.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tasks]
+                properties:
+                  tasks: {type: array, items: {type: object, required: [task, status, finished_at, summary, findings, report]}}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/silences:
     post:
       summary: Silence or acknowledge an alert. The owner of the silence is the name in the certificate.

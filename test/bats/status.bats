@@ -122,6 +122,27 @@ assert_fits() {
     assert_line --regexp '^ +Run: caxton runbook service-down shop$'
 }
 
+@test "a task's warning is in its run, and in the report and the status of another host, but hidden from a viewer" {
+    cx-ca issue --operator eve --role viewer --validity 10d --output eve >issued
+    run -0 caxton maintenance monthly --task certificate_rotation_check --table
+    assert_line --regexp '^warning +operator eve: '
+
+    eval "$(local-cluster env node-2)"
+    run -0 --separate-stderr caxton maintenance report
+    validate_schema cx-health-tasks
+    assert_json '[.tasks[] | .node_id, .task, .status, .findings[].subject]' '["node-1","certificate_rotation_check","warning","operator eve"]'
+    run --separate-stderr caxton status
+    assert_json '[.task_warnings[] | .node_id, .subject]' '["node-1","operator eve"]'
+    status_shows 'certificate_rotation_check on node-1'
+    CX_CERT_DIR=$PWD/eve run -0 --separate-stderr caxton maintenance report
+    assert_json '[.tasks[] | .status, .findings[].message]' '["warning","(hidden)"]'
+
+    echo '{' >"$CX_CLUSTER_DIR/node-1/log/reports/certificate_rotation_check/9999.json"
+    run -1 --separate-stderr caxton maintenance report node-1
+    assert_json '[.tasks[].status]' '["failed"]'
+    rm -r "$CX_CLUSTER_DIR/node-1/log/reports"
+}
+
 @test "a dead host is one entry" {
     local-cluster kill node-3 >killed
     wait_until 60 status_shows '^Backups [^A-Z]*No restore[^A-Z]*CRITICAL  node-3 is down, since '

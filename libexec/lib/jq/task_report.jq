@@ -6,5 +6,9 @@
      else ("could not be done: \($message)" | if $message == "" then . + "no document" else . end) as $words
         | {ok: false, changed: false, summary: $words, findings: [], facts: {},
            error: {message: $words, exit: ([$exit, 1] | max)}} end)
-| ., ({ok, changed, summary,
+| (.findings | map(select(.severity != "info"))) as $problems
+| ., ({ok, changed,
+       summary: (.summary + ([("critical", "warning") as $kind | $problems | map(select(.severity == $kind)) | length | select(. > 0)
+                              | "; \(.) \($kind | sub("critical"; "critical finding"))\(if . > 1 then "s" else "" end)"] | add // "")),
+       problems: $problems[:10],
        findings: (.findings | group_by(.severity) | map({key: .[0].severity, value: length}) | from_entries)})

@@ -53,20 +53,25 @@ void health_answers_free(health_answers *answers)
     answers->nodes = NULL;
 }
 
-/* Asks only the nodes that have just answered. */
-static bool ask_agents(health_session *session, health_answers *answers, int64_t timeout_ms,
-                       cx_err *err)
+cx_api_nodes health_list_answering(const health_answers *answers)
 {
     const cx_api_nodes *nodes = answers->nodes;
-    CX_AUTO(cx_api_nodes_free) cx_api_nodes answering = {0};
-    CX_AUTO(cx_free) json_t **documents = NULL;
-    CX_AUTO(cx_free) cx_err *errors = NULL;
+    cx_api_nodes answering = {0};
 
     for (size_t i = 0; i < nodes->count; i++)
         if (answers->node_documents[i] != NULL)
             cx_api_nodes_add(&answering, nodes->items[i].node_id, nodes->items[i].api_addr,
                              nodes->items[i].status);
+    return answering;
+}
 
+static bool ask_agents(health_session *session, health_answers *answers, int64_t timeout_ms,
+                       cx_err *err)
+{
+    const cx_api_nodes *nodes = answers->nodes;
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes answering = health_list_answering(answers);
+    CX_AUTO(cx_free) json_t **documents = NULL;
+    CX_AUTO(cx_free) cx_err *errors = NULL;
     bool done =
         ask_nodes(session, &answering, "/api/v1/agents", timeout_ms, &documents, &errors, err);
 

@@ -33,6 +33,8 @@ typedef struct health_answers {
 CX_MUST_CHECK bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                               health_answers *answers, cx_err *err);
 void health_answers_free(health_answers *answers);
+/* The nodes that have answered: a further question need not wait for the others. Caller owns. */
+cx_api_nodes health_list_answering(const health_answers *answers);
 /* The answers of one node, for check.h; its texts live as long as the answers. */
 cx_health_node health_answer(const health_answers *answers, size_t at);
 /* Appends the checks of one node. */

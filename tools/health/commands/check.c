@@ -13,7 +13,7 @@
 #include "health/checks/own_host.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
-#include "health/checks/task_warnings.h"
+#include "health/checks/task_results.h"
 #include "health/checks/timer_checks.h"
 #include "health/checks/watchers.h"
 #include "health/summary/summary.h"
@@ -22,7 +22,7 @@
 #include "service/old_copies.h"
 #include "silence.h"
 
-enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
+enum { CALL_MS = 5000, TASKS_MS = 2000, REFRESH_MS = 20 * 1000 };
 
 struct check_options {
     cx_target target;
@@ -59,6 +59,7 @@ struct session {
     json_t *alerts;      /* the policy */
     json_t *members;     /* the membership from which --all has taken the nodes */
     json_t *other_nodes; /* the ids of those without the service that was asked for */
+    json_t *task_warnings;
 };
 
 static void session_close(struct session *session)
@@ -69,6 +70,7 @@ static void session_close(struct session *session)
     cx_json_free(&session->alerts);
     cx_json_free(&session->members);
     cx_json_free(&session->other_nodes);
+    cx_json_free(&session->task_warnings);
     cx_api_close(&session->api);
     cx_config_free(&session->config);
 }
@@ -171,7 +173,8 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
     }
     if (parts.services)
         check_together(session, &answers, nodes->count, parts, wall_ms);
-    return true;
+    return !parts.cluster ||
+           health_ask_task_warnings(session->api, &answers, TASKS_MS, &session->task_warnings, err);
 }
 
 static bool check_cluster(struct session *session, cx_err *err)
@@ -253,15 +256,13 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     CX_AUTO(cx_json_free)
     json_t *kit = has_summary ? cx_kit_note_find_written(session->config) : NULL;
     CX_AUTO(cx_json_free)
-    json_t *warnings = has_summary ? health_list_task_warnings(session->config) : NULL;
-    CX_AUTO(cx_json_free)
     json_t *old_copies = has_summary ? cx_old_copies_list(session->config) : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
                            .alerts = session->alerts,
                            .silences = silences,
-                           .task_warnings = warnings,
+                           .task_warnings = session->task_warnings,
                            .old_copies = old_copies,
                            .has_needless_ports =
                                has_summary &&
@@ -296,8 +297,8 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
         json_object_set(document, "other_nodes", session->other_nodes);
     if (kit != NULL && !run->table)
         json_object_set(document, "kit_on_host", json_object_get(kit, "path"));
-    if (json_array_size(warnings) > 0 && !run->table)
-        json_object_set(document, "task_warnings", warnings);
+    if (json_array_size(session->task_warnings) > 0 && !run->table)
+        json_object_set(document, "task_warnings", session->task_warnings);
     if (json_array_size(old_copies) > 0 && !run->table)
         json_object_set(document, "old_copies", old_copies);
     if (facts.has_needless_ports && !run->table)

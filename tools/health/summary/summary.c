@@ -436,24 +436,27 @@ static void add_dropped_note(const json_t *checks, cx_buffer *out)
         layout_paragraph(out, "", "caxton config status shows more such files", 1);
 }
 
-/* A report may be months old, so this is only a note: one for each task. */
+/* A report may be months old, so this is only a note: one for each task, however many hosts warn. */
 static void add_task_notes(const json_t *warnings, cx_buffer *out)
 {
     for (size_t at = 0, end = 1; at < json_array_size(warnings); at = end++) {
         const json_t *first = json_array_get(warnings, at);
-        const char *report = cx_json_text_or_empty(first, "report");
+        const char *task = cx_json_text_or_empty(first, "task");
         CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-        while (cx_json_has_text(json_array_get(warnings, end), "report", report))
+        while (cx_json_has_text(json_array_get(warnings, end), "task", task))
             end++;
-        cx_buffer_addf(
-            &text, "the last %s of this host warns of %s: %s", cx_json_text_or_empty(first, "task"),
-            cx_json_text_or_empty(first, "subject"), cx_json_text_or_empty(first, "message"));
+        cx_buffer_addf(&text, "the last %s on %s warns of %s: %s", task,
+                       cx_json_text_or_empty(first, "node_id"),
+                       cx_json_text_or_empty(first, "subject"),
+                       cx_json_text_or_empty(first, "message"));
         if (end - at > 1)
-            cx_buffer_addf(&text, "; %zu more are in %s", end - at - 1, report);
+            cx_buffer_addf(&text, " (and %zu more)", end - at - 1);
         cx_buffer_add_text(out, "\n");
         flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
     }
+    if (json_array_size(warnings) > 0)
+        layout_command(out, "All findings:", "caxton maintenance report");
 }
 
 /* The copy of a few small files is not worth a note. */

@@ -127,6 +127,21 @@ void node_hide_run(const node_call *call, json_t *run)
     json_object_del(run, "order");
 }
 
+void node_hide_task(const node_call *call, json_t *task)
+{
+    json_t *finding;
+    size_t at;
+
+    if (!hides_words(call))
+        return;
+    if (cx_json_has_text(task, "status", "failed"))
+        node_hide(task, "summary");
+    json_array_foreach (json_object_get(task, "findings"), at, finding) {
+        node_hide(finding, "subject");
+        node_hide(finding, "message");
+    }
+}
+
 json_t *node_call_author(const node_call *call)
 {
     char serial[CX_SERIAL_SIZE];

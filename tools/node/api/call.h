@@ -41,6 +41,8 @@ json_t *node_hide_message(const node_call *call, json_t *message);
 json_t *node_hide_agent(const node_call *call, json_t *agent);
 /* The same for the output and the journal of a run. */
 void node_hide_run(const node_call *call, json_t *run);
+/* The same for the findings of a maintenance task, and for why it has failed: they may quote logs and other programs. */
+void node_hide_task(const node_call *call, json_t *task);
 
 /* The caller as an author (runs/author.h). Only before the handler returns. New reference. */
 json_t *node_call_author(const node_call *call);

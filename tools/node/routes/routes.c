@@ -33,6 +33,7 @@ const node_route node_routes[] = {
     {"DELETE", "/api/v1/cluster/members/{id}", CX_ROLE_OPERATOR, false, "remove_member",
      node_delete_member},
     {"GET", "/api/v1/alerts", CX_ROLE_VIEWER, true, NULL, node_get_alerts},
+    {"GET", "/api/v1/tasks", CX_ROLE_VIEWER, true, NULL, node_get_tasks},
     {"POST", "/api/v1/silences", CX_ROLE_OPERATOR, false, "silence", node_post_silence},
     {"DELETE", "/api/v1/silences/{id}", CX_ROLE_OPERATOR, false, "unsilence", node_delete_silence},
     {"POST", "/api/v1/cluster/farewells", CX_ROLE_OPERATOR, true, "farewell", node_post_farewell},

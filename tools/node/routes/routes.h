@@ -33,6 +33,7 @@ void node_get_cluster(node_call *call);
 void node_get_ping(node_call *call);
 void node_delete_member(node_call *call);
 void node_get_alerts(node_call *call);
+void node_get_tasks(node_call *call);
 void node_post_silence(node_call *call);
 void node_delete_silence(node_call *call);
 void node_post_farewell(node_call *call);

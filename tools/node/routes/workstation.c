@@ -1,5 +1,5 @@
-/* What a workstation asks of this host's gossip agent and watcher, because it has neither: /api/v1/alerts,
- * /api/v1/silences and /api/v1/cluster/members. All of it may block, so a worker does it. */
+/* What a workstation or another host asks of this host's gossip agent, watcher and reports: /api/v1/alerts,
+ * /api/v1/silences, /api/v1/cluster/members and /api/v1/tasks. All of it may block, so a worker does it. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,6 +8,7 @@
 #include "gossip/control.h"
 #include "health/report.h"
 #include "health/silence.h"
+#include "node/host/task_reports.h"
 #include "routes.h"
 
 enum { THREADS = 2, JOBS_MAX = 32, BODY_MAX = 4096, GOSSIP_MS = 8000 };
@@ -19,7 +20,7 @@ typedef bool job_work(workstation_job *job);
 struct workstation_job {
     node_call *call;
     job_work *work;
-    char *path; /* data_dir, or the gossip agent's socket */
+    char *path; /* data_dir, log_dir, or the gossip agent's socket */
     json_t *request, *answer;
     cx_err err;
 };
@@ -91,6 +92,23 @@ void node_delete_member(node_call *call)
     start_job(call, ask_agent, call->node->gossip_socket,
               json_pack("{s:s, s:o, s:b, s:b}", "command", "remove", "node", cx_json_text(call->id),
                         "prune", is_asked(call, "prune"), "dry_run", call->dry_run));
+}
+
+/* ---- the maintenance tasks */
+
+static bool read_tasks(workstation_job *job)
+{
+    json_t *tasks = node_list_task_reports(job->path);
+
+    for (size_t i = 0; i < json_array_size(tasks); i++)
+        node_hide_task(job->call, json_array_get(tasks, i));
+    job->answer = json_pack("{s:o}", "tasks", tasks);
+    return true;
+}
+
+void node_get_tasks(node_call *call)
+{
+    start_job(call, read_tasks, call->node->config->log_dir, NULL);
 }
 
 /* ---- the watcher */
