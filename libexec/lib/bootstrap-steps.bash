@@ -25,6 +25,7 @@ declare -A step_titles=(
     [run_smoke_tests]="test the node"
     [verify_move]="reach the node at its new address"
     [tell_hosts]="tell the hosts the CA's address"
+    [find_old_address]="look for files with the old address"
     [set_up_timers]="set up the timers"
 )
 # shellcheck disable=SC2034 # print_step reads them

@@ -2,6 +2,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/old-address.bash"
 
 changed_keys="[]" # that differ between config.yaml and $scratch/config.yaml
 is_settled=false  # see find_settled
@@ -79,6 +81,32 @@ verify_move() {
     while ! sees_all_members && ((SECONDS < deadline)); do nap 1; done
     sees_all_members || say "this node has moved, but does not see all others. On each host that has a new address, too, run:" \
         "sudo caxton bootstrap --reconfigure --advertise-addr ADDRESS --seeds $address"
+}
+
+# find_old_address: a step, after a change of address. It changes no file. An address that the host still has breaks nothing.
+find_old_address() {
+    local old living name
+    old=$(host_of_address "$moved_from")
+    ! is_planned || return 0
+    if [[ $old != @(+([0-9.])|*:*) ]] || is_own_address "$moved_from"; then
+        outcome=skipped
+        return
+    fi
+    living=$(cluster_nodes alive)
+    detail=$({
+        search_hosts "$living" "$old"
+        for name in $(cluster_nodes); do
+            grep -qxF "$name" <<<"$living" || jq -nc --arg name "$name" '{node_id: $name, reason: "it is down"}'
+        done
+    } </dev/null | jq -sc --arg old "$old" --arg settings "$(search_settings "$(cx-config get data_dir --raw)-settings/current" "$old")" \
+        '{old_addresses: [$old], other_hosts: ., settings_with_old_address: ($settings / "\n")}')
+    echo "$detail" >"$scratch/old-address.json"
+}
+
+# print_old_address: tells a person what find_old_address has found.
+print_old_address() {
+    [[ -e $scratch/old-address.json ]] || return 0
+    jq -r -L "$lib/recover" 'include "others"; [describe_other_hosts | gsub("[[:cntrl:]]"; " ")] | select(. != []) | "", .[]' "$scratch/old-address.json"
 }
 
 # tell_hosts: a step on the CA's host, after ca_url has changed. Each living host writes that to its own configuration.

@@ -120,7 +120,9 @@ follow_first_advice() {
 
     change_address node-1 "$old" 10.0.0.21
     wait_until 180 was_sent node_down "no longer has the address $old;"
-    follow_first_advice node-1 "$old"
+    on node-2 sh -c "echo $old db >>/etc/hosts"
+    follow_first_advice node-1 "$old" 2>"$BATS_TEST_TMPDIR/moved"
+    grep -F /etc/hosts "$BATS_TEST_TMPDIR/moved"
     wait_until 60 all_answer node-2 2
     on node-2 grep -F https://10.0.0.21:8443 /etc/caxton/config.yaml
 

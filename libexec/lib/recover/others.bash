@@ -4,6 +4,8 @@
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/../old-address.bash"
 
 # ask_others FILTER [OPTION…]: as old_value, with the functions of others.jq. Without a backup of the rest of the host, the input is {}.
 ask_others() {
@@ -55,28 +57,11 @@ list_new_addresses() {
 
 # ---- the other hosts
 
-# search_host NODE ADDRESS…: the host may have the previous release, whose library can differ, so it gets the search on stdin.
-search_host() {
-    local remote_stdin=$scratch/search.tar
-    tar -c -C "$lib" -f "$remote_stdin" find-address address.awk
-    run_dir="" CX_REMOTE_TIMEOUT=120 on_node "$1" bash -ec 'directory=$(mktemp -d)
-        trap "rm -r \"\$directory\"" EXIT
-        tar -x --no-same-owner -C "$directory"
-        bash "$directory/find-address" --with-machine "$@"' find-address "${@:2}"
-}
-
 # search_other_hosts ADDRESS…: prints {node_id, files} for each other member, or {node_id, reason} if it could not be asked.
 search_other_hosts() {
-    local name names answers=$scratch/searched
+    local names
     names=$(plan_value '.living[].node_id')
-    [[ -z $names ]] || as_workstation at_once "$answers" "$names" search_host "$@"
-    for name in $names; do
-        if [[ $(<"$answers/$name.status") == 0 ]]; then
-            head -n 1000 "$answers/$name" | cut -f 2- | jq -Rcn --arg name "$name" '{node_id: $name, files: ([inputs] | unique)}'
-        else
-            jq -Rcs --arg name "$name" '{node_id: $name, reason: (ltrimstr("\($name): ") | rtrimstr("\n"))}' "$answers/$name.reason"
-        fi
-    done
+    [[ -z $names ]] || as_workstation search_hosts "$names" "$@"
     plan_value 'select(.lost != "cluster").others[] | {node_id: ., reason: "it is down"} | tojson'
 }
 
@@ -89,19 +74,13 @@ search_for_moved_members() {
     done < <(jq -r -L "$lib/recover" --slurpfile host "$scratch/host.json" 'include "others"; moved_members($host[0].members)' "$scratch/recovery.json")
 }
 
-# search_settings ADDRESS…: prints the files of the cluster's settings that have one of them.
-search_settings() {
-    (cd "$(find_settings)" && find . -type f \( -path './services/*' -o -path './policies/*' -o -path './files/*' \) -printf '%P\0' |
-        LC_ALL=C xargs -0r awk -v mode=files -v "values=$*" -f "$lib/address.awk") 2>/dev/null | cut -f 2- | sort -u || true
-}
-
 # add_addresses: adds to the result on stdin this host's old and new addresses, and what must follow them.
 add_addresses() {
     local old=() hosts="" moved="" settings="" dns
     {
         mapfile -t old < <(list_old_addresses)
         if may_change_system && ! is_dry_run; then
-            ((${#old[@]} == 0)) || hosts=$(search_other_hosts "${old[@]}") settings=$(search_settings "${old[@]}")
+            ((${#old[@]} == 0)) || hosts=$(search_other_hosts "${old[@]}") settings=$(search_settings "$(find_settings)" "${old[@]}")
             moved=$(search_for_moved_members)
         fi
         dns=$(ask_others 'judge_dns($names / "\n"; $old / " "; $new / "\n")' --rawfile names <(printf %s "$(list_site_names)") \

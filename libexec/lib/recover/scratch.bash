@@ -75,8 +75,6 @@ scratch_own=(
     csr.pem      # the last request for a certificate
     signed.json  # the CA's answer to it
     person       # the caller's new certificate (../person.bash)
-    search.tar   # the search for the old address, for another host
-    searched     # what the other hosts have found
     unreached    # the hosts that have not taken the revocations
     records.json # the result of storing this host's records
 
