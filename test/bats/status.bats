@@ -153,3 +153,9 @@ assert_fits() {
     assert_line 'Hosts     2 of 3 up; down: node-3'
     refute_line --regexp '^[A-Z]+ +(cluster_membership|.* on .*node-3)'
 }
+
+@test "upgrade_planning does not count a dead node as there" {
+    local-cluster kill node-3 >killed
+    run -0 --separate-stderr "$CX_ROOT/libexec/tasks/upgrade_planning"
+    assert_json '[.facts.preconditions[] | select(.name | IN("every node is there", "one node may be away")).ok]' '[false,false]'
+}
