@@ -264,6 +264,11 @@ is_silenced() {
     run -1 grep -rF -e correct-horse-battery -e "$(sed -n 2p old/node-1/certs/node.key)" bundle
 }
 
+@test "security: another host than the CA's names that host" {
+    run -66 caxton_on 2 security list
+    assert_output --partial "caxton on-node node-1 --"
+}
+
 # ---- changes
 
 @test "rolling command: it stops before a host on which a job of the service still runs" {

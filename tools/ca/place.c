@@ -7,8 +7,12 @@
 
 #include "api/own_ca.h"
 #include "base/io.h"
+#include "base/text.h"
+#include "config/address.h"
 #include "config/ca_dir.h"
-#include "config/config.h"
+#include "gossip/control.h"
+
+enum { MEMBERS_MS = 2000 };
 
 static void set_paths(ca_place *place, char *folder, char *cert, char *key)
 {
@@ -34,6 +38,7 @@ static bool find_by_config(const cx_run *run, ca_place *place, cx_err *err)
                        : config->unproven_ca_dir != NULL &&
                              !cx_ca_dir_refuse(config->unproven_ca_dir, &place->refusal))
         place->is_refused = true;
+    place->config = CX_TAKE(config);
     return true;
 }
 
@@ -100,6 +105,7 @@ void ca_place_free(ca_place *place)
     cx_free(&place->audit);
     cx_free(&place->lock);
     cx_free(&place->crl);
+    cx_config_free(&place->config);
 }
 
 bool ca_place_advise(const ca_place *place, cx_err *err)
@@ -119,6 +125,50 @@ bool ca_place_advise(const ca_place *place, cx_err *err)
                    "the CA belongs to %s: run it as root, with sudo or from root's crontab. caxton "
                    "security renew and caxton security refresh need no root where ca_url is set",
                    owner != NULL ? owner->pw_name : "another user");
+}
+
+/* Returns the name of the member at the address of ca_url, or NULL. Caller owns. */
+static char *find_ca_node(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *socket = cx_config_run(config, "gossip.sock"), *ca = NULL;
+    CX_AUTO(cx_json_free) json_t *request = json_pack("{s:s}", "command", "members");
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    const json_t *member;
+    cx_err ignored;
+    size_t at;
+
+    if (config->ca_url[0] == '\0' ||
+        !cx_address_normal(config->ca_url + strlen("https://"), 443, &ca, &ignored) ||
+        !cx_control_once(socket, request, MEMBERS_MS, &answer, &ignored))
+        return NULL;
+    json_array_foreach (json_object_get(answer, "members"), at, member) {
+        const char *name = cx_json_text_or_empty(member, "node_id");
+        CX_AUTO(cx_free) char *address = NULL, *ca_there = NULL;
+
+        if (!cx_json_has_text(member, "status", "alive") || !cx_check_id("node", name, &ignored) ||
+            !cx_address_normal(cx_json_text_or_empty(member, "addr"), 1, &address, &ignored))
+            continue;
+        ca_there = cx_address_combine(address, ca);
+        if (strcmp(ca_there, ca) == 0)
+            return cx_strdup(name);
+    }
+    return NULL;
+}
+
+bool ca_place_name_host(const ca_place *place, cx_err *err)
+{
+    const cx_config *config = place->config;
+    CX_AUTO(cx_free) char *node = NULL;
+
+    if (config == NULL || (config->ca_url[0] == '\0' && config->seeds.count == 0))
+        return false;
+    node = find_ca_node(config);
+    if (node == NULL || strcmp(node, config->node_id) == 0)
+        return cx_hint(err,
+                       "run this on the CA's host, which `caxton on-node --all -- caxton config "
+                       "has-ca` finds. If that host is lost: caxton recover --help");
+    return cx_hint(err, "the CA is on %s: put `caxton on-node %s --` before this command", node,
+                   node);
 }
 
 bool ca_place_has_moved(const ca_place *place)

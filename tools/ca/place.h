@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "config/config.h"
 
 typedef struct ca_place_options {
     const char *ca_dir;
@@ -30,8 +31,9 @@ typedef struct ca_place {
     char *audit;
     char *lock;
     char *crl;
-    bool is_refused; /* the host has a CA that does not count (api/own_ca.h), */
-    cx_err refusal;  /* for this reason */
+    cx_config *config; /* which has named the place; NULL: the options have */
+    bool is_refused;   /* the host has a CA that does not count (api/own_ca.h), */
+    cx_err refusal;    /* for this reason */
 } ca_place;
 
 /* For a command that also works without a CA. */
@@ -43,6 +45,9 @@ CX_MUST_CHECK bool ca_place_find(const cx_run *run, const ca_place_options *opti
 void ca_place_free(ca_place *place);
 /* After an error of rights: names the CA's user, and what other users can do. Returns false. */
 bool ca_place_advise(const ca_place *place, cx_err *err);
+/* After an error that says that no CA is here: on a member of a cluster, replaces the hint by the way to the CA's host.
+ * Returns false. */
+bool ca_place_name_host(const ca_place *place, cx_err *err);
 /* The folder of a path: "." for a bare name; caller owns. */
 char *ca_folder_of(const char *path);
 

@@ -305,7 +305,8 @@ bool ca_db_open_read(const ca_place *place, cx_db **db, cx_err *err)
         return ca_place_advise(place, err);
     cx_fail(err, CX_NOT_FOUND, "%s: no CA has kept its records here", place->db);
     return cx_hint(err, "--ca-dir or --ca-key names another place; caxton security show FILE reads "
-                        "a single certificate");
+                        "a single certificate") ||
+           ca_place_name_host(place, err);
 }
 
 bool ca_store_record_ca(ca_store *store, cx_err *err)

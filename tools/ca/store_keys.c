@@ -18,11 +18,13 @@ static bool explain_missing(const ca_store *store, const char *path, cx_err *err
     }
     if (strcmp(path, store->place.key) == 0 && cx_exists(store->place.cert)) {
         cx_fail(err, CX_NOT_FOUND, "%s: no CA key here, only its certificate", path);
-        return cx_hint(err, "run this on the CA's host, or name the key with --ca-key");
+        return cx_hint(err, "run this on the CA's host, or name the key with --ca-key") ||
+               ca_place_name_host(&store->place, err);
     }
     cx_fail(err, CX_NOT_FOUND, "%s: no CA here", path);
     return cx_hint(err, "sudo caxton security init-ca makes one; --ca-dir, --ca-cert and --ca-key "
-                        "name another place");
+                        "name another place") ||
+           ca_place_name_host(&store->place, err);
 }
 
 /* The text behind the first key, if it holds another key; else NULL. */
