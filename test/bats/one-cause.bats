@@ -24,7 +24,6 @@ END
     done
     start_daemon sites /usr/bin/python3 -m http.server --bind "$CX_NETWORK.13" --directory www 8000
     wait_until 10 listens "$CX_NETWORK.13" 8000
-    start_daemon checks cx-health run-checks --config "$CX_CLUSTER_DIR/node-1/etc/config.yaml"
     wait_until 30 sites_are_healthy
 }
 

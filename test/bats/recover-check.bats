@@ -13,6 +13,8 @@ setup_file() {
     local-cluster up --nodes 2 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
     for number in 1 2; do
         on "$number" cx-backup keygen --quiet >"$BATS_FILE_TMPDIR/keys"
+        local-cluster stop "$number" checks # the tests start them where they need them
+        rm -f "$CX_CLUSTER_DIR/node-$number/run-services/results.json"
     done
 }
 

@@ -30,7 +30,6 @@ on() {
 describe_job() {
     mkdir -p "$CX_CLUSTER_DIR/node-3/etc/services"
     printf 'user: %s\njobs: {import: %s}\n' "$(id -un)" "$1" >"$CX_CLUSTER_DIR/node-3/etc/services/shop.yaml"
-    start_daemon checks cx-health run-checks --config "$CX_CLUSTER_DIR/node-3/etc/config.yaml"
     wait_until 30 check_is shop.import ok
 }
 
@@ -117,7 +116,6 @@ knows_job() {
     done
 
     local-cluster kill node-3
-    stop_daemon checks
     local-cluster restart node-1 watch
     local-cluster restart node-2 watch
 

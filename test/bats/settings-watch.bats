@@ -59,14 +59,6 @@ send_to() {
     echo "http://$RECEIVER/$1" >team/secrets/hook
 }
 
-run_checks_on() {
-    local number
-    for number; do
-        start_daemon "checks-$number" cx-health run-checks --config "$CX_CLUSTER_DIR/node-$number/etc/config.yaml"
-        wait_until 10 test -e "$CX_CLUSTER_DIR/node-$number/run-services/results.json"
-    done
-}
-
 # broken_service NAME HOSTS
 broken_service() {
     printf 'hosts: %s\nchecks: {up: {exec: [/bin/sh, -c, "exit 2"]}}\n' "$2" >"team/services/$1.yaml"
@@ -120,7 +112,6 @@ return_without_follower() {
 
 @test "one apply changes the receiver, the next alert arrives there, and it ends when the settings remove the service" {
     local number id
-    run_checks_on 2
     apply
     send_to new
     broken_service shop '[node-2]'
@@ -171,14 +162,12 @@ return_without_follower() {
     on 3 cx-gossip tags set settings=0.999999
     wait_until 20 check_is settings node-1 warning 'node-3 has a newer'
     broken_service liar '[node-2]'
-    run_checks_on 2
     apply || true # node-3 is alive, and does not answer
     wait_until 60 has_notice '/old firing service_down liar'
 }
 
 @test "the status names local overrides, a hosts: that fits no node and a missing service; none of them stops a procedure" {
     printf 'hosts: [node-2, node-9]\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
-    run_checks_on 2
     mkdir -p "$CX_CLUSTER_DIR/node-1/etc/policies"
     cp team/policies/health.yaml "$CX_CLUSTER_DIR/node-1/etc/policies/"
     apply
@@ -195,7 +184,6 @@ return_without_follower() {
 
 @test "both kinds of status name the check that a local description drops on another host" {
     printf 'hosts: [node-2]\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
-    run_checks_on 2
     install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-2/etc/services/blog.yaml" <<<'user: nobody'
     apply
 
@@ -213,10 +201,11 @@ return_without_follower() {
 @test "settings fails for a host that lacks a service, could not apply a version, or has not opted in" {
     local settings=$CX_CLUSTER_DIR/node-3/data-settings
     printf 'checks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
-    run_checks_on 1 2
+    is_disturbed=true
+    local-cluster stop node-3 checks
     apply
     wait_until 30 check_is settings node-3 warning 'give this host blog'
-    run_checks_on 3
+    local-cluster start node-3 checks
     wait_until 10 check_is settings node-3 ok
 
     mv "$settings/versions" "$settings/versions.kept"
@@ -236,7 +225,6 @@ return_without_follower() {
 }
 
 @test "the alert about a service ends when the settings remove it while its host is down" {
-    run_checks_on 3
     broken_service wiki '[node-3]'
     apply
     wait_until 30 has_notice '/old firing service_down wiki'
@@ -248,7 +236,6 @@ return_without_follower() {
 }
 
 @test "a service that moves to another host raises no alert" {
-    run_checks_on 2 3
     printf 'hosts: [node-2]\nuser: %s\nchecks: {up: {exec: [/bin/ls, %s], interval: 1s}}\n' "$(id -un)" "$PWD/runs" >team/services/mail.yaml
     touch runs
     apply
@@ -318,7 +305,6 @@ return_without_follower() {
 @test "the dashboard shows overrides, a host that differs, and a hosts: that fits no node" {
     local text
     printf 'hosts: {tag: role=none}\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
-    run_checks_on 2
     mkdir -p "$CX_CLUSTER_DIR/node-1/etc/policies"
     cp team/policies/health.yaml "$CX_CLUSTER_DIR/node-1/etc/policies/"
     apply

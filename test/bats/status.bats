@@ -111,7 +111,6 @@ assert_fits() {
     for node in node-2 node-3; do
         mkdir -p "$CX_CLUSTER_DIR/$node/etc/services"
         printf 'user: %s\nchecks: {page: {exec: [%s]}}\n' "$(id -un)" "$PWD/plugin" >"$CX_CLUSTER_DIR/$node/etc/services/shop.yaml"
-        start_daemon "checks-$node" cx-health run-checks --config "$CX_CLUSTER_DIR/$node/etc/config.yaml"
     done
     wait_until 60 status_shows '^Backups [^A-Z]*No restore[^A-Z]*CRITICAL  shop.page on node-2, node-3, since '
     on_terminal "caxton status"
