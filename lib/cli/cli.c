@@ -105,6 +105,16 @@ const cx_option *cx_cli_find_option(const cx_option *options, const char *name, 
     return NULL;
 }
 
+/* Finds an option that the command has beside the common ones. */
+static const cx_option *find_own_option(const cx_command *command, const char *name, size_t size)
+{
+    const cx_option *dry_run = &cx_cli_dry_run_option;
+
+    if (command->changes && strlen(dry_run->name) == size && memcmp(dry_run->name, name, size) == 0)
+        return dry_run;
+    return cx_cli_find_option(command->options, name, size);
+}
+
 /* The command with this one word, or with these two. */
 static const cx_command *find_command(const cx_cli_tool *tool, const char *first,
                                       const char *second)
@@ -186,11 +196,27 @@ static bool unknown_option(const struct line *line, const char *text, size_t siz
     if (nearest != NULL)
         return cx_hint(err, "did you mean '--%s'?", nearest);
     if (line->command == NULL)
-        return cx_hint(err, "a command's own options follow it");
+        return cx_hint(err, "--help lists the commands");
 
     CX_AUTO(cx_free) char *typed = cx_cli_typed(line->tool->program, line->command->name);
 
     return cx_hint(err, "%s --help lists them", typed);
+}
+
+/* Refuses an option that stands before any command, and names the commands that have it. */
+static bool refuse_early_option(const struct line *line, const char *text, size_t size, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    CX_AUTO(cx_free) char *all = NULL;
+
+    for (size_t i = 0; cx_starts_with(text, "--") && line->tool->commands[i] != NULL; i++)
+        if (find_own_option(line->tool->commands[i], text + 2, size - 2) != NULL)
+            cx_list_add(&names, line->tool->commands[i]->name);
+    if (names.count == 0)
+        return unknown_option(line, text, size, err);
+    all = join_words(&names);
+    cx_fail(err, CX_USAGE, "a command is missing before '%.*s'", (int)size, text);
+    return cx_hint(err, "%s%s", names.count > 1 ? "one of " : "write it after ", all);
 }
 
 /* ---- values */
@@ -289,7 +315,7 @@ static bool locate_command(struct line *line, const char **family, cx_err *err)
                     : NULL;
 
             if (option == NULL && strcmp(text, "-h") != 0 && first == NULL)
-                return unknown_option(line, text, size, err);
+                return refuse_early_option(line, text, size, err);
             if (option == NULL)
                 break; /* of a one-word command, or a mistake that is named later */
             if (option->kind != CX_KIND_FLAG && text[size] == '\0')
@@ -359,15 +385,11 @@ static bool take_option(struct line *line, int *at, cx_err *err)
 
     if (!cx_starts_with(text, "--"))
         return unknown_option(line, text, size, err);
-    option = cx_cli_find_option(line->command->options, text + 2, size - 2);
-    if (option == NULL) {
+    option = find_own_option(line->command, text + 2, size - 2);
+    if (option == NULL || option == &cx_cli_dry_run_option)
         target = &line->common;
+    if (option == NULL)
         option = cx_cli_find_option(cx_cli_common_options, text + 2, size - 2);
-    }
-    if (option == NULL && line->command->changes &&
-        strlen(cx_cli_dry_run_option.name) == size - 2 &&
-        strncmp(cx_cli_dry_run_option.name, text + 2, size - 2) == 0)
-        option = &cx_cli_dry_run_option;
     if (option == NULL)
         return unknown_option(line, text, size, err);
     if (option->kind == CX_KIND_FLAG && value != NULL)

@@ -17,13 +17,14 @@ const cx_id_kind cx_id_kinds[] = {
     {"backup", "cx-backup list", "backups destinations copied", "id", "arrived_at components segments stored_bytes rpo_seconds restored",
      "dest:repo repo:repo cluster:cluster node_id:node-id", "^[0-9][A-Za-z0-9._-]*$", true},
     {"alert", "cx-health alerts", "alerts", "name", "severity", "subject:subject", NULL, false},
+    /* The status lists checks and silences, and the first kind that fits names it. */
+    {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
     {"silence", "cx-health alerts", "silences", "id", "ends_at", "", ULID, true},
     {"certificate", "cx-ca list", "certificates items", "serial", "not_after", "", "^[0-9A-Fa-f:]{16,}$", true},
     {"operator", "cx-ca list", "certificates", "operator", "operator", "", "^[^[:cntrl:]]+$", false},
     {"token", "cx-ca token list", "tokens", "id", "url", "", ULID, true},
     {"lock", "cx-lock list", "leases", "name", "fence", "", NULL, false},
     {"job", "cx-runs jobs", "jobs", "name", "schedule", "", NULL, false},
-    {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
     {"service", "cx-config services", "services checks jobs", "service name", "service units origin", "", NULL, false},
     {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
     {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
@@ -62,6 +63,15 @@ static json_t *find_field(const json_t *object, const char *keys, bool needs_arr
     return NULL;
 }
 
+/* Adds the hint for input of another kind, if there is a better one than the kind's listing. Returns false. */
+static bool hint_at_selection(const cx_id_kind *given, const cx_id_kind *wanted, cx_err *err)
+{
+    if (strcmp(given->name, "check") != 0 || strcmp(wanted->name, "node") != 0)
+        return false;
+    return cx_hint(err, "pick their nodes: jq '.checks[] | select(.status == \"critical\").node_id "
+                        "| values'");
+}
+
 /* Many things have an `id`, a `name` or a `node_id`. A command must not take one for another. */
 static bool check_kind(const cx_ids_query *query, const json_t *object, cx_err *err)
 {
@@ -73,12 +83,14 @@ static bool check_kind(const cx_ids_query *query, const json_t *object, cx_err *
     for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++)
         if (find_field(object, other->marks, false) != NULL)
             return query->takes_hosted ||
-                   cx_fail(err, CX_INVALID, "this %s is no %s", other->name, kind->name);
+                   cx_fail(err, CX_INVALID, "this %s is no %s", other->name, kind->name) ||
+                   hint_at_selection(other, kind, err);
     for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++) {
         CX_AUTO(cx_free) char *list = cx_strndup(other->lists, strcspn(other->lists, " "));
 
         if (find_field(object, list, true) != NULL)
-            return cx_fail(err, CX_INVALID, "this is a list of %s, not of %ss", list, kind->name);
+            return cx_fail(err, CX_INVALID, "this is a list of %s, not of %ss", list, kind->name) ||
+                   hint_at_selection(other, kind, err);
     }
     return true;
 }

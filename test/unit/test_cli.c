@@ -391,7 +391,9 @@ static void what_is_wrong_is_refused_before_the_command_runs(void **state)
     assert_usage(RUN("show", "--mode", "maintenance|drain"), "");
     assert_usage(RUN("show", "--mode="), "");
     assert_usage(RUN("show", "--json", "--table"), "");
-    assert_usage(RUN("--name", "x", "show"), "a command's own options follow it");
+    assert_usage(RUN("--name", "x", "show"), "write it after show");
+    assert_usage(RUN("--dry-run"), "write it after show");
+    assert_usage(RUN("--zzzzzzzz"), "--help lists the commands");
 }
 
 static void bad_values_explain_how_to_write_them(void **state)

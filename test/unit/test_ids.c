@@ -92,6 +92,7 @@ static void what_is_no_id_of_the_kind_is_refused_with_its_line(void **state)
         {"node", "{'error':{'message':'no socket'}}",
          "line 1: the command before has failed: no s"},
         {"node", "{'backups':[],'node_id':'n1'}", "line 1: this is a list of backups"},
+        {"node", "{'checks':[],'silences':[]}", "line 1: this is a list of checks"},
         {"node", "{'id':'a','node_id':'n1','placement':'any'}", "line 1: this agent is no node"},
         {"agent", "{'id':'1a','arrived_at':'x'}", "line 1: this backup is no agent"},
         {"agent", "'a'\n{'id':'b','node_id':5}", "line 2: \"node_id\" must be a string"},
