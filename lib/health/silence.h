@@ -18,6 +18,9 @@ typedef struct cx_health_silence_request {
     bool until_over; /* only for what fires now, until it is over: somebody has taken it */
 } cx_health_silence_request;
 
+/* INVALID unless these can be the name of an alert, or "*", and a subject, or NULL. */
+CX_MUST_CHECK bool cx_health_silence_check_words(const char *name, const char *subject,
+                                                 cx_err *err);
 /* A new silence that begins now. It is marked with the parent of this process, or with this
  * process when it is a daemon. USAGE, INVALID: the request is out of bounds. */
 CX_MUST_CHECK bool cx_health_silence_make(const cx_health_silence_request *request,
@@ -30,6 +33,13 @@ void cx_health_silence_set_end(json_t *silence, int64_t until_ms);
 CX_MUST_CHECK bool cx_health_silence_ended(cx_health_store *store, const char *id,
                                            const char *owner, json_t **silence, bool *over,
                                            cx_err *err);
+
+/* Stores a new silence, or renews the one in force that has the same name, subject, reason, owner and kind. A renewal never
+ * shortens it, and is "changed" only if it asks for more time than the last one. In a dry run, the store may be NULL.
+ * *result: the silence, with "changed". */
+CX_MUST_CHECK bool cx_health_silence_put(cx_health_store *store,
+                                         const cx_health_silence_request *request, bool dry_run,
+                                         json_t **result, cx_err *err);
 
 /* These two change the store in data_dir, whether or not the watcher runs. *result: the silence, with "changed". */
 CX_MUST_CHECK bool cx_health_silence_add(const char *data_dir,

@@ -40,7 +40,7 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
 
     id=$(caxton health silence node_down --subject node-9 --force | jq -r .id)
     on 1 cx-health alerts | jq -e --arg id "$id" '.silences[] | select(.id == $id) | .owner == "eve"'
-    run caxton health unsilence "$id"
+    run caxton health unsilence node_down node-9
     assert_json .changed true
     run caxton health alerts
     validate_schema cx-health-alerts

@@ -192,7 +192,7 @@ has_beats() {
 @test "silence, unsilence: another's needs --force; --dry-run changes nothing; wrong names are refused" {
     run --separate-stderr cx-health silence disk --dry-run
     assert_success
-    assert_json '.changed, .dry_run' $'false\ntrue'
+    assert_json '.changed, .dry_run' $'true\ntrue'
     run --separate-stderr cx-health alerts
     assert_error not_found
 
@@ -200,15 +200,44 @@ has_beats() {
     assert_error invalid
     run --separate-stderr cx-health silence disk --for 0s
     assert_error usage
-    run --separate-stderr cx-health unsilence NOBODY
+    run --separate-stderr cx-health unsilence 01ARZ3NDEKTSV4RRFFQ69G5FAV
+    assert_error not_found
+    run --separate-stderr cx-health unsilence node_dwon
     assert_error not_found
 
     id=$(cx-health silence disk | jq -r .id)
     sqlite3 "$BATS_TEST_TMPDIR/data/health.db" "UPDATE silence SET document = json_set(document, '$.owner', 'ann')"
     run --separate-stderr cx-health unsilence "$id"
     assert_error permission
+    run --separate-stderr cx-health unsilence disk
+    assert_error permission
     run --separate-stderr cx-health unsilence "$id" --force
     assert_success
+}
+
+@test "silence, unsilence: the same words renew one silence, and end it" {
+    local first
+    first=$(cx-health silence node_down node-2 --for 1h --reason work)
+    run -0 cx-health silence node_down node-2 --for 1h --reason work
+    assert_json "[.changed, .id == $first.id, .ends_at > $first.ends_at]" '[false,true,true]'
+    run -0 cx-health silence node_down node-2 --for 1m --reason work
+    assert_json "[.changed, .ends_at > $first.ends_at]" '[false,true]'
+    run -0 cx-health silence node_down node-2 --for 2h --reason work
+    assert_json "[.changed, .id == $first.id]" '[true,true]'
+    cx-health silence node_down node-2 --reason other
+    cx-health silence node_down node-2 --reason third
+    cx-health silence node_down --reason all
+
+    run -0 --separate-stderr cx-health unsilence node_down node-2 --reason work
+    assert_json "[.changed, .ended == [$first.id]]" '[true,true]'
+    validate_schema cx-health-unsilence
+    run -0 --separate-stderr cx-health unsilence node_down node-2
+    assert_json '.ended | length' 2
+    run -0 --separate-stderr cx-health unsilence node_down node-2
+    assert_json .changed false
+    assert_regex "$stderr" 'all subjects stays'
+    run -0 cx-health alerts
+    assert_json '[.silences[].reason]' '["all"]'
 }
 
 @test "the receiver is down for a while: the page arrives after, once, in order" {

@@ -140,38 +140,26 @@ void watch_dashboard_figures(watch_dashboard *dashboard, cx_exchange *exchange)
 
 /* ---- silences */
 
-static bool save_silence(struct ask_job *job, cx_health_store *store, json_t *silence, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *owned = silence;
-
-    if (!cx_health_store_put_silence(store, owned, NULL, err))
-        return false;
-    job->changed = true;
-    job->answer = json_pack("{s:b}", "changed", 1);
-    json_object_update(job->answer, owned);
-    return true;
-}
-
 static bool silence_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
     cx_health_silence_request request = {.owner = job->owner, .reason = ""};
-    json_t *silence = NULL;
 
-    return cx_json_need_text(job->asked, "silence", "name", &request.name, err) &&
-           cx_json_get_text(job->asked, "silence", "subject", &request.subject, err) &&
-           cx_json_get_text(job->asked, "silence", "reason", &request.reason, err) &&
-           cx_json_need_int(job->asked, "silence", "for_seconds", 1, INT32_MAX, &request.for_ms,
-                            err) &&
-           cx_json_get_bool(job->asked, "silence", "until_over", &request.until_over, err) &&
-           (request.for_ms *= 1000, cx_health_silence_make(&request, &silence, err)) &&
-           save_silence(job, store, silence, err);
+    job->changed =
+        cx_json_need_text(job->asked, "silence", "name", &request.name, err) &&
+        cx_json_get_text(job->asked, "silence", "subject", &request.subject, err) &&
+        cx_json_get_text(job->asked, "silence", "reason", &request.reason, err) &&
+        cx_json_need_int(job->asked, "silence", "for_seconds", 1, INT32_MAX, &request.for_ms,
+                         err) &&
+        cx_json_get_bool(job->asked, "silence", "until_over", &request.until_over, err) &&
+        (request.for_ms *= 1000, cx_health_silence_put(store, &request, false, &job->answer, err));
+    return job->changed;
 }
 
 static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
     const char *id = NULL;
     bool force = false, over = false;
-    json_t *found = NULL;
+    CX_AUTO(cx_json_free) json_t *found = NULL;
 
     if (!cx_json_need_text(job->asked, "unsilence", "id", &id, err) ||
         !cx_json_get_bool(job->asked, "unsilence", "force", &force, err) ||
@@ -179,12 +167,12 @@ static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *
                                  force            ? NULL
                                  : job->is_person ? job->owner
                                                   : cx_health_dashboard_owner,
-                                 &found, &over, err))
+                                 &found, &over, err) ||
+        (!over && !cx_health_store_put_silence(store, found, NULL, err)))
         return false;
-    if (!over)
-        return save_silence(job, store, found, err);
-    job->answer = found;
-    json_object_set_new(job->answer, "changed", json_false());
+    job->changed = !over;
+    job->answer = CX_TAKE(found);
+    json_object_set_new(job->answer, "changed", json_boolean(!over));
     return true;
 }
 
