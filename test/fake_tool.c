@@ -191,6 +191,38 @@ static json_t *new_check(const char *scope, const char *name, const char *status
     return check;
 }
 
+/* Answers --wait: load holds nothing up, and the nodes after `--` must be active. */
+static void show_fitness(const json_t *checks)
+{
+    json_t *problems = json_array(), *busy = json_array(), *check;
+    size_t at;
+
+    json_array_foreach (checks, at, check) {
+        const char *id = format("%s/%s", text_or(check, "name", ""), text_or(check, "node_id", ""));
+
+        if (json_object_get(check, "blocking") != NULL)
+            json_object_set(check, "status", json_string("critical"));
+        if (!has_text(check, "status", "critical") || json_object_get(check, "host") != NULL ||
+            find_word(format("--ignore=%s", id)) != NULL)
+            continue;
+        json_object_set(check, "check", json_object_get(check, "name"));
+        if (json_is_true(json_object_get(check, "load")))
+            json_array_append(busy, json_string(id));
+        else
+            json_array_append(problems, check);
+    }
+    for (char **name = find_word("--") + 1; *name != NULL; name++) {
+        json_t *node = json_object_get(nodes, *name);
+
+        if (!is_there(node) || !has_text(node, "state", "active"))
+            json_array_append(problems,
+                              json_pack("{s:s, s:s, s:s, s:s}", "check", "node", "node_id", *name,
+                                        "status", "critical", "message", "is out"));
+    }
+    answer(json_array_size(problems) == 0,
+           json_pack("{s:o, s:o}", "problems", problems, "busy", busy));
+}
+
 static void show_health(void)
 {
     json_t *checks = json_array(), *versions = json_object(), *node, *check;
@@ -217,6 +249,8 @@ static void show_health(void)
     json_array_append(checks,
                       new_check("cluster", "version_consistency",
                                 json_object_size(versions) == 1 ? "ok" : "warning", "versions"));
+    if (find_word("--wait") != NULL)
+        show_fitness(checks);
     answer(well, json_pack("{s:s, s:o}", "status", well ? "ok" : "critical", "checks", checks));
 }
 

@@ -25,7 +25,7 @@ TYPED = {
     "cx-join join --node-id", "cx-queue send", "cx-queue send --id", "cx-queue send --sender",
     "cx-runs exec", "cx-runs job", "cx-runs fetch",
     "cx-runs journal begin", "cx-runs journal find", "cx-runs journal adopt",
-    "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also", "cx-health visitors",
+    "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also", "* --ignore", "cx-health visitors",
     "cx-restore run --database", "cx-restore run --as", "cx-restore run --stream", "cx-restore run --take-back",
 }
 # Of each kind: its list, its id, the object that is tried, and the options that say where that is.
@@ -67,7 +67,8 @@ NEEDS = {
     "cx-debug profile --node": "echo --duration 100ms --no-perf", "cx-debug profile": "--duration 100ms --no-perf",
     "cx-drain wait": "--state active", "cx-gossip ping": "--count 1", "cx-gossip keys install": "new.key",
     "cx-gossip keys use --without": "{key}", "cx-gossip keys remove --without": "{key}",
-    "cx-health ack --subject": "always", "cx-health silence --subject": "always", "cx-health run-checks": "--once --here",
+    "cx-health ack --subject": "always", "cx-health silence --subject": "always", "cx-health unsilence --subject": "always",
+    "cx-health run-checks": "--once --here",
     "cx-lock run @": "@ -- true", "cx-lock run": "other -- true", "cx-lock acquire --node": "other",
     "cx-lock release --node": "other", "cx-lock clear --node": "other", "cx-node revocations": "crl.pem",
     "cx-queue send --to": "", "cx-queue send": "--to echo", "cx-queue messages show --node": "m-1",

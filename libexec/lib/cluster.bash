@@ -82,20 +82,30 @@ ids_as_json() {
 
 # ---- health
 
-# list_problems NODES EXCEPT [KNOWN]: prints {problems, busy}, from the health checks of the whole cluster.
+# list_problems NODES EXCEPT [KNOWN]: prints {problems, busy} of the whole cluster, by the rule of `cx-health all --wait`.
 #
 # NODES   JSON array of the nodes that must answer and be active
 # EXCEPT  one of them, which may be out of service
 # KNOWN   JSON array of CHECK/NODE that were critical before the procedure began. They are ignored: a full disk, for example,
 #         is not the fault of the new version
 #
-# Different versions are no problem here. Certificates and backups have alerts of their own. For the host's own checks see baseline.bash.
+# For the host's own checks see baseline.bash.
 list_problems() {
-    read_health
-    cx-node status --all --json >"$scratch/nodes" 2>/dev/null || true
-    jq -ce --slurpfile nodes "$scratch/nodes" --argjson wanted "$1" --arg except "$2" --argjson known "${3:-[]}" \
-        -f "$lib/jq/cluster_problems.jq" "$scratch/health" ||
-        echo '{"problems":[{"check":"health","status":"unknown","message":"unreadable"}],"busy":[]}'
+    local lines words=() status=0
+    lines=$(jq -nr --argjson wanted "$1" --arg except "$2" --argjson known "${3:-[]}" \
+        '"--ignore=\($known[])", "--", ($wanted - [$except])[] | gsub("[[:cntrl:]]"; " ")') || return
+    mapfile -t words <<<"$lines"
+    words=(all --all --wait 0s --json "${words[@]}")
+    cx-health "${words[@]}" >"$scratch/fitness" 2>/dev/null || status=$?
+    if [[ $status == 64 && -n $first_health ]]; then # a rollback has installed 0.7.0, which has no --wait
+        status=0
+        (exec -a cx-health "/proc/$$/fd/$first_health" "${words[@]}") >"$scratch/fitness" 2>/dev/null || status=$?
+    fi
+    if ((status <= 1)) && [[ -s $scratch/fitness ]]; then
+        echo "$(<"$scratch/fitness")"
+    else
+        jq -nc --arg message "cx-health all: exit status $status" '{problems: [{check: "health", status: "unknown", $message}], busy: []}'
+    fi
 }
 
 # find_problems NODES EXCEPT [KNOWN]: sets problems to those of list_problems.

@@ -16,6 +16,7 @@ load_node_run() {
     mkdir -p "$scratch/scripts/packages"
     cp -R "$lib" "$lib/../common.sh" "$scratch/scripts"
     lib=$scratch/scripts/lib
+    exec {first_health}<"$(type -P cx-health)"
 }
 
 # host_step NODE STEP TO FROM [ARGUMENT]: runs a step of upgrade-host there. A rollback waits for a node that has crashed.

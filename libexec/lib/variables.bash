@@ -89,5 +89,6 @@ order=()                       # the nodes that get a turn
 copies=()                      # all nodes that have the parts, also those that --nodes leaves alone
 saved_options=()               # names of the options that a run saves in run.json, for --resume; set by the script
 export -n known_problems='[]'  # JSON: what was critical before the run
+export -n first_health=""      # in an upgrade of cx: a descriptor of the cx-health with which the script has begun
 export -n start_timeout=120    # seconds until a node must answer after its start
 export -n order copies saved_options

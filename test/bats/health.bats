@@ -352,6 +352,42 @@ END
     validate_schema cx-health-all
 }
 
+@test "--wait: load and a missing backup hold nothing up; a lack of memory does, unless it is ignored" {
+    start_healthy '.system += {cpu_percent: 99, memory_percent: 95} | .backup.last_success_at = null'
+
+    run -1 --separate-stderr cx-health all --wait 0s
+    assert_json '[.fit, .busy, (.problems[] | .check, .node_id, .status)]' '[false,["cpu_usage/node-1"],"memory_usage","node-1","critical"]'
+    validate_schema cx-health-all
+    run -1 cx-health all --wait 0s --ignore memory_usage/node-2
+    run -0 cx-health all --wait 1h --ignore memory_usage/node-1
+    run --separate-stderr cx-health all --wait 2
+    assert_error usage
+}
+
+@test "--wait: a node must be in service if it is named, and with --all only then" {
+    start_healthy '.state = "drained"'
+
+    run -1 --separate-stderr cx-health all node-1 --wait 0s
+    assert_json '[.problems[].message]' '["is drained"]'
+    run -0 cx-health all node-1 --wait 0s --ignore drained
+    run -0 cx-health all --all --wait 0s
+    run -1 --separate-stderr cx-health all --all node-1 node-9 --wait 0s
+    assert_json '[.problems[].message]' '["is drained","does not answer"]'
+}
+
+# shellcheck disable=SC2016 # variables of jq
+@test "services --wait: a result is no proof if it is older than the wait, excused by a start, or a first failure" {
+    start_healthy '(now | todate) as $now | .host_time = $now | .services = {written_at: $now, services: [(
+        {service: "old", checks: [{checked_at: (now - 5 | todate)}]}, {service: "new", checks: [{checked_at: $now}]},
+        {service: "starts", checks: [{starting: true}]}, {service: "fails", checks: [{status: "warning", in_doubt: true}]})
+        | .state = "active" | .checks[0] |= {name: "up", status: "ok", message: ""} + .]}'
+
+    run -1 --separate-stderr cx-health services --wait 1ms
+    assert_json '[.problems[].check]' '["old.up","starts.up","fails.up"]'
+    run -0 cx-health services new --wait 1h
+    run -0 cx-health services old --wait 0s
+}
+
 # bats test_tags=ci
 @test "all --all: nodes that hang take no time from a node that answers" {
     local silent

@@ -262,6 +262,12 @@ journal() {
     assert_equal "$(jq -rs '[.[] | select(.step == "perform_rollback" and .status == "ok") | .node_id] | join(" ")' <<<"$output")" "node-1 node-3 node-2"
 }
 
+@test "upgrade: a run goes on when it has installed a cx-health without --wait, as a rollback to 0.7.0 does" {
+    printf '#!/bin/bash\n[[ $* != *--wait* ]] || exit 64\nexec -a cx-health %q "$@"\n' "$BATS_FILE_TMPDIR/fake-tool" >"$FAKE/old"
+    chmod +x "$FAKE/old"
+    run -0 upgrade 0.1.1 --canary none --upgrade-command "ln -sf $FAKE/old $CX_BUILD/cx-health; fake-upgrade"
+}
+
 @test "upgrade: --dry-run plans every step and changes nothing" {
     cp "$FAKE/cluster.json" "$BATS_TEST_TMPDIR/before"
     run --separate-stderr upgrade 0.1.1 --dry-run --canary-duration 24h

@@ -12,7 +12,7 @@
 #   hosts       their answers: {node_id, services: [{service, state, problem, critical, primary, incident}]}, or {node_id, problem}
 #   published   the same from their nodes (published_hosts.jq)
 #   members     for patching, which can't ask the hosts: the nodes that must be active, and whose copies must serve
-#   problems, busy     of the cluster (cluster_problems.jq)
+#   problems, busy     of the cluster (list_problems in cluster.bash)
 #   checks, others     the present checks of the changed hosts, and of the other services of `node`
 #   memory, now        `memory` of the last decision, and the time in seconds
 #

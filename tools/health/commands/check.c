@@ -1,12 +1,15 @@
-/* The commands that ask once and print what they found: node, cluster, agents, certs, all. */
+/* The commands that check and print what they found, or wait until work may go on: node, cluster, agents, certs,
+ * services, all. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/time.h"
 #include "check_reasons.h"
 #include "command/kit_note.h"
 #include "commands.h"
 #include "config/workstation.h"
+#include "fitness.h"
 #include "health/checks/changes.h"
 #include "health/checks/collect.h"
 #include "health/checks/jobs.h"
@@ -22,12 +25,21 @@
 #include "service/old_copies.h"
 #include "silence.h"
 
-enum { CALL_MS = 5000, TASKS_MS = 2000, REFRESH_MS = 20 * 1000 };
+enum {
+    CALL_MS = 5000,
+    TASKS_MS = 2000,
+    REFRESH_MS = 20 * 1000,
+    PAUSE_MS = 500,
+    REMARK_MS = 10 * 1000,
+    SELDOM_MS = 80 * 1000, /* a check with the default interval has a new result by then */
+};
 
 struct check_options {
     cx_target target;
     const char *policy;
     const char *alerts;
+    const char *wait; /* text, since 0s differs from no --wait */
+    cx_list ignored;
     bool full;
     bool nagios;
     bool prometheus;
@@ -39,6 +51,10 @@ static const cx_option options[] = {
      "thresholds from this file instead of policies/health.yaml"},
     {"alerts", CX_TEXT(struct check_options, alerts), "FILE", NULL,
      "warnings from this file instead of policies/alerts.yaml"},
+    {"wait", CX_TEXT(struct check_options, wait), "DUR", NULL,
+     "wait this long until work may go on; 0s: look once"},
+    {"ignore", CX_LIST(struct check_options, ignored), "CHECK[/NODE]", NULL,
+     "with --wait: don't wait for this check"},
     {"full", CX_FLAG(struct check_options, full), NULL, NULL,
      "a table of every check, also into a pipe"},
     {"nagios", CX_FLAG(struct check_options, nagios), NULL, NULL,
@@ -60,6 +76,7 @@ struct session {
     json_t *members;     /* the membership from which --all has taken the nodes */
     json_t *other_nodes; /* the ids of those without the service that was asked for */
     json_t *task_warnings;
+    bool is_waiting; /* --wait shows no such warnings */
 };
 
 static void session_close(struct session *session)
@@ -102,7 +119,8 @@ static bool find_nodes(struct session *session, const cx_run *run,
                        const struct check_options *option, bool is_about_service,
                        cx_api_nodes *nodes, cx_err *err)
 {
-    if (run->arg_count > 0 && !is_about_service) {
+    /* With --wait and --all, the arguments only say which nodes must be in service. */
+    if (run->arg_count > 0 && !is_about_service && !(option->wait != NULL && option->target.all)) {
         if (option->target.node != NULL || option->target.all || run->nodes != NULL)
             return cx_fail(err, CX_USAGE, "nodes are arguments, or --node, or --all");
         return cx_api_named(session->api, run->args, run->arg_count, nodes, err);
@@ -173,7 +191,7 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
     }
     if (parts.services)
         check_together(session, &answers, nodes->count, parts, wall_ms);
-    return !parts.cluster ||
+    return !parts.cluster || session->is_waiting ||
            health_ask_task_warnings(session->api, &answers, TASKS_MS, &session->task_warnings, err);
 }
 
@@ -388,11 +406,128 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
            (!is_about_service || run->arg_count == 0 || keep_service(session, run->args[0], err));
 }
 
+/* ---- waiting */
+
+/* Lists the nodes that were asked for. --all alone asks for none: somebody may have taken one out on purpose. */
+static cx_list list_named_nodes(const cx_run *run, const struct check_options *option,
+                                bool is_about_services, json_t *nodes)
+{
+    cx_list names = {0};
+    const char *node_id;
+    json_t *node;
+
+    if (!option->target.all)
+        json_object_foreach (nodes, node_id, node)
+            cx_list_add(&names, node_id);
+    for (size_t i = 0; option->target.all && !is_about_services && i < run->arg_count; i++)
+        cx_list_add(&names, run->args[i]);
+    return names;
+}
+
+/* Checks once, and judges. `since` gets the time of each host's first answer; NULL: results of any age count. */
+static bool look_for_problems(const cx_run *run, const struct check_options *option,
+                              health_parts parts, json_t *since, json_t **verdict, cx_err *err)
+{
+    CX_AUTO(session_close) struct session session = {.is_waiting = true};
+    CX_AUTO(cx_list_free) cx_list named = {0};
+    bool is_about_services = parts.services && !parts.node;
+    cx_run look = *run;
+    const char *node_id;
+    json_t *node;
+
+    look.started_ms = cx_now_ms(); /* each look has the whole --timeout */
+    if (!check(&look, option, parts, &session, err))
+        return false;
+    json_object_foreach (session.nodes, node_id, node)
+        if (since != NULL && json_object_get(since, node_id) == NULL)
+            json_object_set(since, node_id, json_object_get(node, "host_time"));
+    named = list_named_nodes(run, option, is_about_services, session.nodes);
+    *verdict = health_judge_fitness(
+        &(health_fitness_facts){.checks = session.checks,
+                                .nodes = session.nodes,
+                                .in_service = &named,
+                                .ignored = &option->ignored,
+                                .is_about_services = is_about_services,
+                                .service = run->arg_count > 0 ? run->args[0] : NULL,
+                                .since = since});
+    return true;
+}
+
+static bool read_wait(const cx_run *run, const struct check_options *option, int64_t *wait_ms,
+                      cx_err *err)
+{
+    if (option->nagios || option->prometheus || option->full)
+        return cx_fail(err, CX_USAGE, "--wait excludes --full, --nagios and --prometheus");
+    if (!cx_duration_parse(option->wait, wait_ms, err)) {
+        err->code = CX_USAGE;
+        return cx_wrap(err, "option '--wait'");
+    }
+    for (size_t i = 0; option->target.all && i < run->arg_count; i++)
+        if (!cx_check_id("name", run->args[i], err))
+            return false;
+    return true;
+}
+
+static void remark_on_problem(const cx_run *run, const json_t *verdict, const cx_err *failure)
+{
+    const json_t *problem = json_array_get(json_object_get(verdict, "problems"), 0);
+    const char *node_id = json_string_value(json_object_get(problem, "node_id"));
+
+    if (problem == NULL)
+        cx_remark(run, "waiting: %s", failure->message);
+    else
+        cx_remark(run, "waiting: %s of %s: %s", cx_json_text_or_empty(problem, "check"),
+                  node_id ?: "the cluster", cx_json_text_or_empty(problem, "message"));
+}
+
+/* A node that restarts does not answer, and may be no member for a moment. Its services have no checks at first. */
+static bool may_pass(const cx_err *failure)
+{
+    return failure->code == CX_UNAVAILABLE || failure->code == CX_TIMEOUT ||
+           failure->code == CX_NOT_FOUND;
+}
+
+static bool wait_until_fit(cx_run *run, const struct check_options *option, health_parts parts,
+                           cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *since = json_object();
+    int64_t wait_ms = 0, began_ms = cx_now_ms(), remark_ms = REMARK_MS;
+
+    if (!read_wait(run, option, &wait_ms, err))
+        return false;
+    for (;;) {
+        CX_AUTO(cx_json_free) json_t *verdict = NULL;
+        int64_t waited_ms = cx_now_ms() - began_ms;
+        bool needs_new_results = wait_ms > 0 && waited_ms < SELDOM_MS;
+        bool has_looked =
+            look_for_problems(run, option, parts, needs_new_results ? since : NULL, &verdict, err);
+
+        waited_ms = cx_now_ms() - began_ms;
+        if (!has_looked && (waited_ms >= wait_ms || !may_pass(err)))
+            return false;
+        run->answer_no = !json_is_true(json_object_get(verdict, "fit"));
+        if (!run->answer_no || waited_ms >= wait_ms)
+            return cx_emit(run, verdict, err);
+        if (waited_ms >= remark_ms) {
+            remark_on_problem(run, verdict, err);
+            remark_ms = waited_ms + REMARK_MS;
+        }
+        if (!cx_api_pause(PAUSE_MS, err))
+            return false;
+    }
+}
+
+/* ---- the commands */
+
 static bool run_checks(cx_run *run, const struct check_options *option, health_parts parts,
                        cx_err *err)
 {
     CX_AUTO(session_close) struct session session = {0};
 
+    if (option->wait != NULL)
+        return wait_until_fit(run, option, parts, err);
+    if (option->ignored.count > 0)
+        return cx_fail(err, CX_USAGE, "--ignore needs --wait");
     if (option->nagios && option->prometheus)
         return cx_fail(err, CX_USAGE, "--nagios and --prometheus exclude each other");
     if (check(run, option, parts, &session, err)) {
@@ -412,13 +547,17 @@ static bool run_checks(cx_run *run, const struct check_options *option, health_p
     return cx_emit_text(run, (const char *)line.data, err);
 }
 
-/* ---- the commands */
-
 #define DESCRIPTION                                                                               \
     "A violated threshold is critical, or a warning if critical has its own threshold; what "     \
     "could not be measured is unknown. Thresholds are those of policies/health.yaml, warnings "   \
     "those of policies/alerts.yaml. Exit status 0: all is ok, 1: it is not; with --nagios 0 ok, " \
-    "1 warning, 2 critical, 3 unknown."
+    "1 warning, 2 critical, 3 unknown.\n\n"                                                       \
+    "With --wait, it ends with 0 as soon as cx's own procedures would go on: a busy CPU or a "    \
+    "late "                                                                                       \
+    "backup holds nothing up. When the time is over, it prints the problems and ends with 1."
+#define WAIT_FOR_NODES                                                                           \
+    " NODE must also be in service, except with --ignore drained. With --all, it waits for the " \
+    "checks of the other nodes, too."
 
 static bool run_node(cx_run *run, const void *parsed, cx_err *err)
 {
@@ -462,7 +601,7 @@ const cx_command health_node = {
     .arguments = "[NODE…|-]",
     .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "load of nodes: CPU, memory, disk, agents, queues",
-    .description = DESCRIPTION,
+    .description = DESCRIPTION WAIT_FOR_NODES,
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_node,
@@ -483,7 +622,7 @@ const cx_command health_agents = {
     .arguments = "[NODE…|-]",
     .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "agents of nodes: do they respond, how fast, how often do they fail",
-    .description = DESCRIPTION,
+    .description = DESCRIPTION WAIT_FOR_NODES,
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_agents,
@@ -494,7 +633,7 @@ const cx_command health_certs = {
     .arguments = "[NODE…|-]",
     .ids = {.kind = "node", .mode = CX_IDS_NODES, .needs_input = true},
     .summary = "how long the nodes' certificates are valid",
-    .description = DESCRIPTION,
+    .description = DESCRIPTION WAIT_FOR_NODES,
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_certs,
@@ -506,7 +645,8 @@ const cx_command health_services = {
     .arguments_max = 1,
     .ids = {.kind = "service", .needs_input = true},
     .summary = "services of the hosts, by their service files",
-    .description = DESCRIPTION,
+    .description = DESCRIPTION " A service must have finished starting, and pass its checks again "
+                               "after the wait has begun, which may take a minute.",
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_services,
@@ -519,7 +659,7 @@ const cx_command health_all = {
     .summary = "all checks, including services, settings, timers and backups",
     .description = "A terminal gets a summary: the problems, each with the command that helps, "
                    "then hosts, services, backups and who is paged. --full or --table shows "
-                   "every check. " DESCRIPTION,
+                   "every check. " DESCRIPTION WAIT_FOR_NODES,
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_all,
