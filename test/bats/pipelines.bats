@@ -51,13 +51,13 @@ make_things() {
     wait_until 30 prints '.jobs != []' cx-runs jobs
 }
 
-# paste_line WORDS: runs the one line of the page that has these words, with the test's directories.
+# paste_line WORDS [STATUS]: runs the one line of the page that has these words, with the test's directories.
 paste_line() {
     local line
     line=$(script_of "$CX_ROOT/doc/pipelines.md" | grep -F -- "$1")
     echo "$line" >>pasted
     run --separate-stderr bash -o pipefail -c "$(sed "s,/srv,$PWD,g; s,/etc/caxton,$etc,g" <<<"$line" | add_yes)"
-    assert_success
+    if (($# > 1)); then assert_failure "$2"; else assert_success; fi
 }
 
 @test "whatever looks like an id in --describe has a kind, so it takes -" {
@@ -150,6 +150,8 @@ paste_line() {
     paste_line 'mode exit'
     prints 'all(.nodes[]; .state == "active")' cx-drain status --all
 
+    paste_line '--wait 2m'
+
     paste_line 'caxton backup verify'
     assert_json '[.ok, (.backups | length)]' '[true,1]'
     echo second one >shop/file
@@ -187,6 +189,8 @@ paste_line() {
     assert_output ''
     local-cluster kill node-3 >/dev/null
     wait_until 30 prints '.count == 1' cx-gossip members --status failed
+    paste_line 'caxton debug bundle' 1
+    assert_regex "$output" node-3
     paste_line 'caxton cluster remove'
     prints '.count == 0' cx-gossip members --status failed
     paste_line 'caxton config ids'
