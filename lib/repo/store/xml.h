@@ -1,12 +1,12 @@
-/* The little XML that S3 answers with: elements and text, read once from front to back.
+/* The XML that S3 answers with: elements and their text, read by expat from front to back.
  *
- * Bounded, since it comes from the network: depth, length of a name, of a path and of a text.
- * Attributes are skipped; DTDs, CDATA and unknown entities are refused (MALFORMED). Pure: no I/O. */
+ * It comes from the network, so a DTD is refused (MALFORMED), and so is a path or a text that is too long. The request limits the
+ * size of the whole answer. Attributes are skipped, and an empty answer has no elements. Pure: no I/O. */
 #pragma once
 
 #include "base/err.h"
 
-enum { CX_XML_DEPTH_MAX = 16, CX_XML_PATH_MAX = 512, CX_XML_TEXT_MAX = 16 * 1024 };
+enum { CX_XML_PATH_MAX = 512, CX_XML_TEXT_MAX = 16 * 1024 };
 
 /* Called at the end of each element: "ListBucketResult/Contents/Key", and the text right in it. */
 typedef bool cx_xml_end(const char *path, const char *text, void *arg, cx_err *err);
