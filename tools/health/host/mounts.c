@@ -1,7 +1,10 @@
 #include "mounts.h"
 
 #include <fnmatch.h>
+#include <libmount.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 
 #include "texts.h"
 
@@ -36,44 +39,44 @@ static bool is_watched(const char *path, const char *type, const char *device)
            (cx_starts_with(device, "/dev/") && !matches_any(images, type));
 }
 
-static bool has_option(const char *options, const char *option)
+static void free_table(struct libmnt_table **table)
 {
-    CX_AUTO(cx_list_free) cx_list list = host_split(options, ",");
-
-    return cx_list_has(&list, option);
+    mnt_unref_table(CX_TAKE(*table));
 }
 
-/* Both files write a blank as \040. Changes the text in place. */
-static char *unescape(char *text)
+static void free_iterator(struct libmnt_iter **iterator)
 {
-    char *to = text;
+    mnt_free_iter(CX_TAKE(*iterator));
+}
 
-    for (const char *from = text; *from != '\0'; to++) {
-        if (from[0] == '\\' && strspn(from + 1, "01234567") >= 3) {
-            *to = (char)((from[1] - '0') * 64 + (from[2] - '0') * 8 + (from[3] - '0'));
-            from += 4;
-        } else {
-            *to = *from++;
-        }
+/* Reads mountinfo or fstab. libmount skips the lines that it does not understand. */
+static struct libmnt_table *parse_table(const char *text)
+{
+    struct libmnt_table *table = mnt_new_table();
+    FILE *file = fmemopen((void *)text, strlen(text), "r");
+
+    if (file != NULL) {
+        mnt_table_parse_stream(table, file, "mounts");
+        fclose(file);
     }
-    *to = '\0';
-    return text;
+    return table;
+}
+
+static bool has_option(const char *options, const char *option)
+{
+    return options != NULL && mnt_optstr_get_option(options, option, NULL, NULL) == 0;
 }
 
 /* {"PATH":"rw"|"ro"} */
 static json_t *parse_fstab(const char *text)
 {
-    CX_AUTO(cx_list_free) cx_list lines = host_split(text, "\r\n");
+    CX_AUTO(free_table) struct libmnt_table *table = parse_table(text);
+    CX_AUTO(free_iterator) struct libmnt_iter *rows = mnt_new_iter(MNT_ITER_FORWARD);
     json_t *modes = json_object();
 
-    for (size_t i = 0; i < lines.count; i++) {
-        CX_AUTO(cx_list_free) cx_list words = host_split(lines.items[i], " \t");
-
-        if (words.count < 3 || words.items[0][0] == '#')
-            continue;
-
-        char *path = unescape(words.items[1]);
-        bool is_read_only = words.count > 3 && has_option(words.items[3], "ro");
+    for (struct libmnt_fs *row; mnt_table_next_fs(table, rows, &row) == 0;) {
+        CX_AUTO(cx_free) char *path = cx_strdup(mnt_fs_get_target(row) ?: "");
+        bool is_read_only = has_option(mnt_fs_get_options(row), "ro");
 
         if (strlen(path) > 1 && path[strlen(path) - 1] == '/')
             path[strlen(path) - 1] = '\0';
@@ -82,31 +85,36 @@ static json_t *parse_fstab(const char *text)
     return modes;
 }
 
-/* Sets mounts[PATH]. A later mount hides an earlier one at the same path. */
-static void parse_mount(const char *line, json_t *mounts)
+static json_t *describe_mount(struct libmnt_fs *row)
 {
-    enum { NUMBER = 2, PATH = 4, OPTIONS = 5 };
-    CX_AUTO(cx_list_free) cx_list words = host_split(line, " ");
-    size_t dash = OPTIONS + 1;
-
-    while (dash < words.count && strcmp(words.items[dash], "-") != 0)
-        dash++;
-    if (dash + 2 >= words.count)
-        return;
-
-    const char *path = unescape(words.items[PATH]), *type = words.items[dash + 1];
-    const char *device = unescape(words.items[dash + 2]), *shared = words.items[words.count - 1];
-    bool is_mounted_writable = !has_option(words.items[OPTIONS], "ro");
+    const char *shared = mnt_fs_get_fs_options(row);
+    const dev_t number = mnt_fs_get_devno(row);
+    bool is_mounted_writable = !has_option(mnt_fs_get_vfs_options(row), "ro");
     bool is_frozen = has_option(shared, "ro") || has_option(shared, "emergency_ro");
 
-    json_object_del(mounts, path);
-    if (is_watched(path, type, device))
-        json_object_set_new_nocheck(mounts, path,
-                                    json_pack("{s:o, s:o, s:o, s:b, s:b}", "number",
-                                              cx_json_text(words.items[NUMBER]), "device",
-                                              cx_json_text(device), "type", cx_json_text(type),
-                                              "is_writable", is_mounted_writable && !is_frozen,
-                                              "has_failed", is_mounted_writable && is_frozen));
+    return json_pack(
+        "{s:o, s:o, s:o, s:b, s:b}", "number", json_sprintf("%u:%u", major(number), minor(number)),
+        "device", cx_json_text(mnt_fs_get_source(row)), "type",
+        cx_json_text(mnt_fs_get_fstype(row)), "is_writable", is_mounted_writable && !is_frozen,
+        "has_failed", is_mounted_writable && is_frozen);
+}
+
+/* {"PATH": its mount, or false if that is not watched}. A later mount hides an earlier one at the same path. */
+static json_t *parse_mountinfo(const char *text)
+{
+    CX_AUTO(free_table) struct libmnt_table *table = parse_table(text);
+    CX_AUTO(free_iterator) struct libmnt_iter *rows = mnt_new_iter(MNT_ITER_FORWARD);
+    json_t *mounts = json_object();
+
+    for (struct libmnt_fs *row; mnt_table_next_fs(table, rows, &row) == 0;) {
+        const char *path = mnt_fs_get_target(row) ?: "";
+        bool is_local =
+            is_watched(path, mnt_fs_get_fstype(row) ?: "", mnt_fs_get_source(row) ?: "");
+
+        json_object_del(mounts, path);
+        json_object_set_new_nocheck(mounts, path, is_local ? describe_mount(row) : json_false());
+    }
+    return mounts;
 }
 
 static void add_mount(const char *path, const json_t *mount, const json_t *modes,
@@ -124,24 +132,6 @@ static void add_mount(const char *path, const json_t *mount, const json_t *modes
         json_object_set(filesystem, "fstab", mode);
     if (mode == NULL && json_is_true(json_object_get(mount, "has_failed")))
         json_object_set_new(filesystem, "fstab", json_string("rw"));
-}
-
-/* {"PATH": whether it is local}, for mounts of every type. */
-static json_t *list_mount_points(const char *mountinfo)
-{
-    CX_AUTO(cx_list_free) cx_list lines = host_split(mountinfo, "\n");
-    CX_AUTO(cx_json_free) json_t *local = json_object();
-    json_t *points = json_object();
-
-    for (size_t i = 0; i < lines.count; i++) {
-        CX_AUTO(cx_list_free) cx_list words = host_split(lines.items[i], " ");
-        const char *path = words.count > 4 ? unescape(words.items[4]) : "";
-
-        parse_mount(lines.items[i], local);
-        json_object_set_new_nocheck(points, path,
-                                    json_boolean(json_object_get(local, path) != NULL));
-    }
-    return points;
 }
 
 struct walk {
@@ -184,23 +174,22 @@ json_t *host_find_unmounted(const char *mountinfo, const char *fstab, host_link_
                             const void *arg)
 {
     enum { LINKS_MAX = 8 };
-    CX_AUTO(cx_list_free) cx_list lines = host_split(fstab, "\r\n");
-    CX_AUTO(cx_json_free) json_t *points = list_mount_points(mountinfo);
+    CX_AUTO(free_table) struct libmnt_table *table = parse_table(fstab);
+    CX_AUTO(free_iterator) struct libmnt_iter *rows = mnt_new_iter(MNT_ITER_FORWARD);
+    CX_AUTO(cx_json_free) json_t *points = parse_mountinfo(mountinfo);
     json_t *paths = json_array();
 
-    for (size_t i = 0; i < lines.count && json_array_size(paths) < HOST_FILESYSTEMS_MAX; i++) {
-        CX_AUTO(cx_list_free) cx_list words = host_split(lines.items[i], " \t");
+    for (struct libmnt_fs *row; json_array_size(paths) < HOST_FILESYSTEMS_MAX &&
+                                mnt_table_next_fs(table, rows, &row) == 0;) {
+        const char *path = mnt_fs_get_target(row) ?: "";
 
-        if (words.count < 3 || words.items[0][0] == '#' || words.items[1][0] != '/' ||
-            strcmp(words.items[2], "swap") == 0 ||
-            (words.count > 3 && has_option(words.items[3], "noauto")))
-            continue;
-        if (json_object_get(points, unescape(words.items[1])) != NULL)
+        if (path[0] != '/' || mnt_fs_is_swaparea(row) ||
+            has_option(mnt_fs_get_options(row), "noauto") || json_object_get(points, path) != NULL)
             continue;
 
         struct walk walk = {points, read_link, arg, LINKS_MAX, cx_strdup("")};
 
-        walk_path(&walk, words.items[1]);
+        walk_path(&walk, path);
         if (walk.path[0] != '\0' && json_object_get(points, walk.path) == NULL)
             json_array_append_new(paths, cx_json_text(walk.path));
         cx_free(&walk.path);
@@ -210,16 +199,15 @@ json_t *host_find_unmounted(const char *mountinfo, const char *fstab, host_link_
 
 json_t *host_parse_mounts(const char *mountinfo, const char *fstab)
 {
-    CX_AUTO(cx_list_free) cx_list lines = host_split(mountinfo, "\n");
-    CX_AUTO(cx_json_free) json_t *mounts = json_object(), *modes = parse_fstab(fstab);
+    CX_AUTO(cx_json_free) json_t *mounts = parse_mountinfo(mountinfo), *modes = parse_fstab(fstab);
     json_t *filesystems = json_object(), *mount;
     const char *path;
 
-    for (size_t i = 0; i < lines.count; i++)
-        parse_mount(lines.items[i], mounts);
     json_object_foreach (mounts, path, mount) {
         const char *number = cx_json_text_or_empty(mount, "number");
 
+        if (json_is_false(mount))
+            continue;
         if (json_object_get(filesystems, number) == NULL) {
             if (json_object_size(filesystems) >= HOST_FILESYSTEMS_MAX)
                 continue;
