@@ -11,6 +11,8 @@
 
 enum { ULID_TIME_DIGITS = 10, ULID_RANDOM_DIGITS = 16 };
 
+static const char base64_characters[] =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/-_=";
 static const char ulid_digits[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 enum {
@@ -112,21 +114,6 @@ static int hex_value(char c)
     return -1;
 }
 
-static int base64_value(char c)
-{
-    if (c >= 'A' && c <= 'Z')
-        return c - 'A';
-    if (c >= 'a' && c <= 'z')
-        return c - 'a' + 26;
-    if (c >= '0' && c <= '9')
-        return c - '0' + 52;
-    if (c == '+' || c == '-')
-        return 62;
-    if (c == '/' || c == '_')
-        return 63;
-    return -1;
-}
-
 static char *to_base64(cx_bytes bytes, int variant)
 {
     size_t size = sodium_base64_encoded_len(bytes.size, variant);
@@ -194,28 +181,20 @@ bool cx_parse_host_port(const char *text, uint16_t default_port, char **host, ui
 
 char *cx_hex(cx_bytes bytes)
 {
-    static const char digits[] = "0123456789abcdef";
-    char *text = cx_alloc(bytes.size * 2 + 1, 1);
+    const size_t size = bytes.size * 2 + 1;
 
-    for (size_t i = 0; i < bytes.size; i++) {
-        text[2 * i] = digits[bytes.data[i] >> 4];
-        text[2 * i + 1] = digits[bytes.data[i] & 15];
-    }
-    return text;
+    return sodium_bin2hex(cx_alloc(size, 1), size, bytes.data, bytes.size);
 }
 
 bool cx_from_hex(const char *text, uint8_t *data, size_t size, cx_err *err)
 {
-    size_t digits = strlen(text);
+    const size_t digits = strlen(text);
 
     if (digits != size * 2)
         return cx_fail(err, CX_MALFORMED, "%zu hex digits, %zu are needed", digits, size * 2);
-    for (size_t i = 0; i < digits; i++)
-        if (hex_value(text[i]) < 0)
-            return cx_fail(err, CX_MALFORMED, "character %zu is not a hex digit", i + 1);
-    for (size_t i = 0; i < size; i++)
-        data[i] = (uint8_t)(hex_value(text[2 * i]) << 4 | hex_value(text[2 * i + 1]));
-    return true;
+    return sodium_hex2bin(data, size, text, digits, NULL, NULL, NULL) == 0 ||
+           cx_fail(err, CX_MALFORMED, "character %zu is not a hex digit",
+                   strspn(text, "0123456789abcdefABCDEF") + 1);
 }
 
 char *cx_base64(cx_bytes bytes)
@@ -228,41 +207,35 @@ char *cx_base64url(cx_bytes bytes)
     return to_base64(bytes, sodium_base64_VARIANT_URLSAFE_NO_PADDING);
 }
 
-/* Not sodium_base642bin, which knows one alphabet and one way of padding at a time. */
+/* libsodium reads one alphabet and one way of padding at a time. */
+static int find_base64_variant(const char *text)
+{
+    const bool is_padded = strchr(text, '=') != NULL;
+
+    if (strpbrk(text, "-_") != NULL)
+        return is_padded ? sodium_base64_VARIANT_URLSAFE : sodium_base64_VARIANT_URLSAFE_NO_PADDING;
+    return is_padded ? sodium_base64_VARIANT_ORIGINAL : sodium_base64_VARIANT_ORIGINAL_NO_PADDING;
+}
+
 bool cx_from_base64(const char *text, size_t size_max, cx_buffer *data, cx_err *err)
 {
-    size_t digits = strcspn(text, "=");
-    size_t padding = strlen(text + digits);
-    size_t size = digits / 4 * 3 + (digits % 4 == 0 ? 0 : digits % 4 - 1);
-    uint32_t bits = 0;
+    /* libsodium 1.0.18 takes each byte above 127 for a digit, so it gets none. */
+    const size_t length = strspn(text, base64_characters);
+    const size_t size = strcspn(text, "=") * 3 / 4;
+    const char *end = text;
 
-    if (digits % 4 == 1 || (padding > 0 && (padding > 2 || (digits + padding) % 4 != 0 ||
-                                            strspn(text + digits, "=") != padding)))
-        return cx_fail(err, CX_MALFORMED, "base64 is cut off or padded wrongly");
     if (size > size_max)
         return cx_fail(err, CX_TOO_LARGE, "base64 of %zu bytes, at most %zu are allowed", size,
                        size_max);
-    for (size_t i = 0; i < digits; i++)
-        if (base64_value(text[i]) < 0)
-            return cx_fail(err, CX_MALFORMED, "character %zu is not base64", i + 1);
 
-    /* The unused bits of the last character must be 0, so that the same bytes are always written
-     * the same way. */
-    if ((digits % 4 == 2 && (base64_value(text[digits - 1]) & 15) != 0) ||
-        (digits % 4 == 3 && (base64_value(text[digits - 1]) & 3) != 0))
-        return cx_fail(err, CX_MALFORMED, "base64 ends with bits that belong to no byte");
+    const bool is_read = sodium_base642bin(cx_buffer_reserve(data, size), size, text, length, NULL,
+                                           NULL, &end, find_base64_variant(text)) == 0 &&
+                         *end == '\0';
 
-    uint8_t *to = cx_buffer_reserve(data, size);
-    size_t done = 0;
-
-    for (size_t i = 0; i < digits; i++) {
-        bits = bits << 6 | (uint32_t)base64_value(text[i]);
-        if (i % 4 > 0)
-            to[done++] = (uint8_t)(bits >> (6 - 2 * (i % 4)));
-    }
-    data->size += size;
+    data->size += is_read ? size : 0;
     data->data[data->size] = '\0';
-    return true;
+    return is_read || cx_fail(err, CX_MALFORMED, "base64 is wrong or cut off at character %td",
+                              end - text + 1);
 }
 
 void cx_percent_add(cx_buffer *to, const char *text, bool keeps_slash)

@@ -30,58 +30,6 @@ static int64_t clock_ms(clockid_t id)
     return (int64_t)now.tv_sec * MS_PER_SECOND + now.tv_nsec / 1000000;
 }
 
-struct date {
-    int year, month, day;
-};
-
-/* Days since 1970-01-01 of a date in the Gregorian calendar. The year begins in March, so that the
- * leap day is its last. Source: Howard Hinnant, chrono-Compatible Low-Level Date Algorithms. */
-static int64_t days_from_date(struct date date)
-{
-    int64_t year = date.year - (date.month <= 2);
-    int64_t era = (year >= 0 ? year : year - 399) / 400;
-    int64_t year_of_era = year - era * 400;
-    int64_t day_of_year = (153 * (date.month + (date.month > 2 ? -3 : 9)) + 2) / 5 + date.day - 1;
-    int64_t day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-
-    return era * 146097 + day_of_era - 719468;
-}
-
-static struct date date_from_days(int64_t days)
-{
-    int64_t shifted = days + 719468;
-    int64_t era = (shifted >= 0 ? shifted : shifted - 146096) / 146097;
-    int64_t day_of_era = shifted - era * 146097;
-    int64_t year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-    int64_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    int64_t month_from_march = (5 * day_of_year + 2) / 153;
-    int64_t month = month_from_march + (month_from_march < 10 ? 3 : -9);
-
-    return (struct date){
-        .year = (int)(year_of_era + era * 400 + (month <= 2)),
-        .month = (int)month,
-        .day = (int)(day_of_year - (153 * month_from_march + 2) / 5 + 1),
-    };
-}
-
-static int days_in_month(int year, int month)
-{
-    static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    bool leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-
-    return days[month - 1] + (month == 2 && leap);
-}
-
-static char *put_digits(char *to, int count, int64_t value)
-{
-    for (int i = count - 1; i >= 0; i--) {
-        to[i] = (char)('0' + value % 10);
-        value /= 10;
-    }
-    return to + count;
-}
-
 static bool take_digits(const char **rest, int count, int min, int max, int *value)
 {
     int sum = 0;
@@ -107,15 +55,18 @@ static bool take_one_of(const char **rest, const char *characters, char *taken)
 
 static bool take_date(const char **rest, int64_t *days)
 {
-    struct date date;
+    int year, month, day;
     char dash;
 
-    if (!take_digits(rest, 4, 0, 9999, &date.year) || !take_one_of(rest, "-", &dash) ||
-        !take_digits(rest, 2, 1, 12, &date.month) || !take_one_of(rest, "-", &dash) ||
-        !take_digits(rest, 2, 1, days_in_month(date.year, date.month), &date.day))
+    if (!take_digits(rest, 4, 0, 9999, &year) || !take_one_of(rest, "-", &dash) ||
+        !take_digits(rest, 2, 1, 12, &month) || !take_one_of(rest, "-", &dash) ||
+        !take_digits(rest, 2, 1, 31, &day))
         return false;
-    *days = days_from_date(date);
-    return true;
+
+    struct tm date = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
+
+    *days = timegm(&date) / SECONDS_PER_DAY;
+    return date.tm_mday == day; /* timegm moves February 30 into March */
 }
 
 /* Digits after the milliseconds are read and dropped. */
@@ -216,27 +167,13 @@ const char *cx_time_text(int64_t wall_ms, char text[CX_TIME_TEXT_SIZE])
     if (wall_ms > WALL_MS_MAX)
         wall_ms = WALL_MS_MAX;
 
-    int64_t days = wall_ms / MS_PER_DAY - (wall_ms % MS_PER_DAY < 0);
-    int64_t rest_ms = wall_ms - days * MS_PER_DAY;
-    struct date date = date_from_days(days);
-    char *to = put_digits(text, 4, date.year);
+    const time_t seconds = wall_ms / MS_PER_SECOND - (wall_ms % MS_PER_SECOND < 0);
+    const int ms = (int)(wall_ms - seconds * MS_PER_SECOND);
+    struct tm date;
+    size_t size = strftime(text, CX_TIME_TEXT_SIZE, "%04Y-%m-%dT%TZ", gmtime_r(&seconds, &date));
 
-    *to++ = '-';
-    to = put_digits(to, 2, date.month);
-    *to++ = '-';
-    to = put_digits(to, 2, date.day);
-    *to++ = 'T';
-    to = put_digits(to, 2, rest_ms / 3600000);
-    *to++ = ':';
-    to = put_digits(to, 2, rest_ms / 60000 % 60);
-    *to++ = ':';
-    to = put_digits(to, 2, rest_ms / 1000 % 60);
-    if (rest_ms % 1000 != 0) {
-        *to++ = '.';
-        to = put_digits(to, 3, rest_ms % 1000);
-    }
-    *to++ = 'Z';
-    *to = '\0';
+    if (ms != 0)
+        snprintf(text + size - 1, CX_TIME_TEXT_SIZE - size + 1, ".%03dZ", ms);
     return text;
 }
 

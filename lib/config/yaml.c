@@ -10,6 +10,8 @@
 #include <string.h>
 #include <yaml.h>
 
+#include <sodium.h>
+
 #include "base/io.h"
 
 struct cx_conf {
@@ -396,27 +398,15 @@ static bool take_document(struct reader *reader, cx_conf_node *root)
 
 /* ---- what JSON has and libyaml lacks */
 
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* The four digits behind a \u, -1 if it is none. */
 static int32_t unicode_escape(const uint8_t *at, const uint8_t *end)
 {
-    int32_t value = 0;
+    uint8_t bytes[2];
 
-    if (end - at < 6 || at[0] != '\\' || at[1] != 'u')
+    if (end - at < 6 || at[0] != '\\' || at[1] != 'u' ||
+        sodium_hex2bin(bytes, sizeof bytes, (const char *)at + 2, 4, NULL, NULL, NULL) != 0)
         return -1;
-    for (size_t i = 2; i < 6; i++) {
-        if (hex_digit(at[i]) < 0)
-            return -1;
-        value = value * 16 + hex_digit(at[i]);
-    }
-    return value;
+    return bytes[0] << 8 | bytes[1];
 }
 
 /* JSON writes a character beyond U+FFFF as two escapes, libyaml wants one: \ud83d\ude00 becomes

@@ -159,15 +159,16 @@ static void both_alphabets_of_base64_are_read(void **state)
     cx_err err;
 
     (void)state;
-    assert_true(cx_from_base64("-_-_+/+/", 6, &data, &err));
+    assert_true(cx_from_base64("-_-_", 3, &data, &err));
+    assert_true(cx_from_base64("+/+/", 3, &data, &err));
     assert_memory_equal(data.data, "\xfb\xff\xbf\xfb\xff\xbf", 6);
 }
 
 static void wrong_base64_is_refused_and_adds_nothing(void **state)
 {
     static const char *const rows[] = {
-        "Z",      "Zg=", "Zg===", "Zg==Zg==", "Zm9=v", "Z g=",
-        "Zg==\n", "=",   "====",  "Zh==",     "Zm9=",  "Zm9v!A==",
+        "Z", "Zg=",  "Zg===", "Zg==Zg==", "Zm9=v",    "Z g=",       "Zg==\n",
+        "=", "====", "Zh==",  "Zm9=",     "Zm9v!A==", "Zm\xc3\xa9",
     };
     CX_AUTO(cx_buffer_free) cx_buffer data = {0};
     cx_err err;

@@ -14,33 +14,6 @@ enum { USUAL_LINE_SIZE = 2048 };
 
 /* ---- writing, without a tree of objects: there is a line for each file of the node */
 
-/* Length of the UTF-8 character at text, 0 when it is none (RFC 3629). */
-static size_t utf8_size(const uint8_t *text)
-{
-    static const struct {
-        uint8_t mask, bits, least, most; /* of the first byte; of the second one */
-    } rows[] = {{0x80, 0, 0, 0},
-                {0xe0, 0xc0, 0x80, 0xbf},
-                {0xf0, 0xe0, 0x80, 0xbf},
-                {0xf8, 0xf0, 0x80, 0xbf}};
-
-    for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        uint8_t least = rows[i].least, most = rows[i].most;
-
-        if ((text[0] & rows[i].mask) != rows[i].bits)
-            continue;
-        if (text[0] == 0xc0 || text[0] == 0xc1 || text[0] > 0xf4)
-            return 0;
-        least = text[0] == 0xe0 ? 0xa0 : text[0] == 0xf0 ? 0x90 : least;
-        most = text[0] == 0xed ? 0x9f : text[0] == 0xf4 ? 0x8f : most;
-        for (size_t j = 1; j <= i; j++, least = 0x80, most = 0xbf)
-            if (text[j] < least || text[j] > most)
-                return 0;
-        return i + 1;
-    }
-    return 0;
-}
-
 /* The inside of a JSON string; false when a byte had to be replaced. */
 static bool add_escaped(const char *text, cx_buffer *line)
 {
@@ -58,7 +31,7 @@ static bool add_escaped(const char *text, cx_buffer *line)
         }
         if (*at < 0x80)
             cx_buffer_addf(line, *at == '"' || *at == '\\' ? "\\%c" : "\\u%04x", *at);
-        else if ((size = utf8_size(at)) > 0)
+        else if ((size = cx_json_character_size(at, strnlen((const char *)at, 4))) > 0)
             cx_buffer_add(line, at, size);
         else {
             cx_buffer_add_text(line, "\xef\xbf\xbd");
