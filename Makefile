@@ -48,7 +48,7 @@ PKG_CONFIG ?= pkg-config
 # The C library of msgpack-c has one name in Debian 13, another in Debian 12.
 MSGPACK  := $(shell $(PKG_CONFIG) --exists msgpack-c && echo msgpack-c || echo msgpack)
 PACKAGES := libssl libcrypto libcurl libevent libevent_openssl libevent_pthreads libsodium \
-            libarchive libzstd sqlite3 jansson yaml-0.1 zlib expat mount $(MSGPACK)
+            libarchive libzstd sqlite3 jansson yaml-0.1 zlib expat mount libacl $(MSGPACK)
 
 override CPPFLAGS += -Ilib -Itools -D_GNU_SOURCE -MMD -MP
 WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2

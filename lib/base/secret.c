@@ -1,16 +1,12 @@
 #include "base/secret.h"
 
+#include <acl/libacl.h>
 #include <ctype.h>
-#include <endian.h>
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <string.h>
-#include <sys/xattr.h>
 
 #include "base/io.h"
 
 enum {
-    ACL_ENTRIES_MAX = 256,
     SECRET_MAX = 8 * 1024,
     PIECE_MIN = 4,  /* shorter pieces are too common to give anything away */
     UNIQUE_MIN = 8, /* a shorter piece may be part of an ordinary word */
@@ -37,19 +33,19 @@ cx_bytes cx_secret_line(cx_bytes text)
  * a list that gives rights to named users only, as the secrets of the cluster's settings have it. */
 static bool is_closed_to_groups(const char *path)
 {
-    struct {
-        struct posix_acl_xattr_header header;
-        struct posix_acl_xattr_entry entries[ACL_ENTRIES_MAX];
-    } list;
-    ssize_t size = lgetxattr(path, "system.posix_acl_access", &list, sizeof list);
+    acl_t list = acl_get_file(path, ACL_TYPE_ACCESS);
+    bool is_closed = list != NULL;
+    acl_entry_t entry;
+    acl_permset_t rights;
+    acl_tag_t tag;
 
-    if (size <= (ssize_t)sizeof list.header)
-        return false;
-    for (size_t i = 0; i < ((size_t)size - sizeof list.header) / sizeof list.entries[0]; i++)
-        if ((le16toh(list.entries[i].e_tag) & (ACL_GROUP_OBJ | ACL_GROUP)) != 0 &&
-            list.entries[i].e_perm != 0)
-            return false;
-    return true;
+    for (int at = ACL_FIRST_ENTRY; is_closed && acl_get_entry(list, at, &entry) == 1;
+         at = ACL_NEXT_ENTRY)
+        is_closed =
+            acl_get_tag_type(entry, &tag) == 0 && acl_get_permset(entry, &rights) == 0 &&
+            ((tag != ACL_GROUP_OBJ && tag != ACL_GROUP) || acl_get_perm(rights, ACL_READ) == 0);
+    acl_free(list);
+    return is_closed;
 }
 
 bool cx_secret_read(const char *path, char **secret, cx_err *err)

@@ -1,15 +1,12 @@
 #include "versions.h"
 
 #include <dirent.h>
-#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <pwd.h>
 #include <string.h>
+#include <sys/acl.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/io.h"
@@ -32,42 +29,33 @@ static char *path_of(const cx_config *config, const char *directory, const char 
 
 /* ---- who reads a secret */
 
-static void add_entry(cx_buffer *list, uint16_t tag, uint16_t rights, uint32_t id)
-{
-    const struct posix_acl_xattr_entry entry = {htole16(tag), htole16(rights), htole32(id)};
-
-    cx_buffer_add(list, &entry, sizeof entry);
-}
-
 /* Lets the node's user read a file of mode 0600, and those of the named users (may be NULL) that exist. */
 static bool grant_reading(const cx_config *config, int fd, const char *path, const json_t *users,
                           cx_err *err)
 {
-    const struct posix_acl_xattr_header header = {htole32(POSIX_ACL_XATTR_VERSION)};
-    const uint32_t no_id = (uint32_t)ACL_UNDEFINED_ID;
-    CX_AUTO(cx_buffer_free) cx_buffer list = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     uid_t node = follow_node_user(config).uid;
-    size_t without_users;
 
-    cx_buffer_add(&list, &header, sizeof header);
-    add_entry(&list, ACL_USER_OBJ, ACL_READ | ACL_WRITE, no_id);
-    without_users = list.size;
     if (node != geteuid())
-        add_entry(&list, ACL_USER, ACL_READ, node);
+        cx_buffer_addf(&text, "user:%u:r,", node);
     for (size_t i = 0; i < json_array_size(users); i++) {
         const struct passwd *user = getpwnam(json_string_value(json_array_get(users, i)));
 
         if (user != NULL && user->pw_uid != node && user->pw_uid != geteuid())
-            add_entry(&list, ACL_USER, ACL_READ, user->pw_uid);
+            cx_buffer_addf(&text, "user:%u:r,", user->pw_uid);
     }
-    if (list.size == without_users) /* the mode also ends the rights of an earlier list */
+    if (text.size == 0) /* the mode also ends the rights of an earlier list */
         return fchmod(fd, 0600) == 0 || cx_fail_errno(err, "set who may read %s", path);
-    add_entry(&list, ACL_GROUP_OBJ, 0, no_id);
-    add_entry(&list, ACL_MASK, ACL_READ, no_id);
-    add_entry(&list, ACL_OTHER, 0, no_id);
-    return fsetxattr(fd, "system.posix_acl_access", list.data, list.size, 0) == 0 ||
-           (errno == EOPNOTSUPP && fchmod(fd, 0400) == 0 && fchown(fd, node, (gid_t)-1) == 0) ||
-           cx_fail_errno(err, "set who may read %s", path);
+    cx_buffer_add_text(&text, "user::rw,group::-,mask::r,other::-");
+
+    acl_t list = acl_from_text((const char *)text.data);
+    const bool is_set =
+        acl_set_fd(fd, list) == 0 ||
+        (errno == EOPNOTSUPP && fchmod(fd, 0400) == 0 && fchown(fd, node, (gid_t)-1) == 0) ||
+        cx_fail_errno(err, "set who may read %s", path);
+
+    acl_free(list);
+    return is_set;
 }
 
 /* In a tree that has been replaced, no description's user reads a secret. */
