@@ -1,4 +1,4 @@
-# version.bash: tells versions of services apart, and compares those of cx by the rules of semver.org;
+# version.bash: tells versions of services apart, and compares those of cx;
 # sourced by rolling-upgrade, service-step and upgrade_planning.
 # shellcheck shell=bash
 
@@ -67,70 +67,18 @@ version_in_line() {
 
 # ---- cx itself
 
-# split_version TEXT: sets version_parts: major, minor, patch, and the pre-release after a hyphen. False when TEXT is not a
-# version.
+# split_version TEXT: sets version_parts to the major and the minor number. False when TEXT is not a version by semver.org.
 split_version() {
-    version_parts=()
-    [[ $1 =~ ^(0|[1-9][0-9]{0,8})\.(0|[1-9][0-9]{0,8})\.(0|[1-9][0-9]{0,8})(-([0-9A-Za-z.-]{1,64}))?(\+[0-9A-Za-z.-]{1,64})?$ ]] ||
+    [[ $1 =~ ^(0|[1-9][0-9]{0,8})\.(0|[1-9][0-9]{0,8})\.(0|[1-9][0-9]{0,8})(-[0-9A-Za-z.-]{1,64})?(\+[0-9A-Za-z.-]{1,64})?$ ]] ||
         return 1
-    version_parts=("${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" "${BASH_REMATCH[3]}" "${BASH_REMATCH[5]}")
+    version_parts=("${BASH_REMATCH[@]:1:2}")
 }
 
-# version_compare A B: prints -1 (A is older), 0 or 1. Both must be versions.
-version_compare() {
-    local a b i
-    split_version "$1" || return 1
-    a=("${version_parts[@]}")
-    split_version "$2" || return 1
-    b=("${version_parts[@]}")
-    for i in 0 1 2; do
-        ((a[i] == b[i])) || {
-            echo $((a[i] < b[i] ? -1 : 1))
-            return
-        }
-    done
-    compare_prerelease "${a[3]}" "${b[3]}"
-}
-
-# compare_prerelease A B: prints the same for two pre-releases. A version without one is newer. Their parts are compared one
-# by one; numbers are older than words.
-compare_prerelease() {
-    local a b i x y
-    [[ $1 != "$2" ]] || {
-        echo 0
-        return
-    }
-    [[ -n $1 ]] || {
-        echo 1
-        return
-    }
-    [[ -n $2 ]] || {
-        echo -1
-        return
-    }
-    IFS=. read -ra a <<<"$1"
-    IFS=. read -ra b <<<"$2"
-    for ((i = 0; i < ${#a[@]} || i < ${#b[@]}; i++)); do
-        x=${a[i]-} y=${b[i]-}
-        if [[ $x == "$y" ]]; then
-            continue
-        elif [[ -z $x ]]; then
-            echo -1
-        elif [[ -z $y ]]; then
-            echo 1
-        elif [[ $x =~ ^[0-9]{1,17}$ && $y =~ ^[0-9]{1,17}$ ]]; then
-            echo $((10#$x < 10#$y ? -1 : 1))
-        elif [[ $x =~ ^[0-9]+$ ]]; then
-            echo -1
-        elif [[ $y =~ ^[0-9]+$ ]]; then
-            echo 1
-        else
-            LC_ALL=C
-            if [[ $x < $y ]]; then echo -1; else echo 1; fi
-        fi
-        return
-    done
-    echo 0
+# is_older_version A B: a build after + does not count. sort puts a pre-release before its release if it follows a tilde.
+is_older_version() {
+    split_version "$1" && split_version "$2" || return 1
+    set -- "${1%+*}" "${2%+*}"
+    [[ $1 != "$2" ]] && printf '%s\n' "${@/-/\~}" | LC_ALL=C sort --version-sort --check=quiet
 }
 
 # upgrade_problem FROM TO: prints why a running cluster can't be upgraded from FROM to TO; nothing when it can. During an
@@ -152,7 +100,7 @@ upgrade_problem() {
         ((version_parts[1] == 0)) || echo "from $1 to $2: only one minor version at a time is allowed; upgrade to 1.0 first"
     elif ((version_parts[0] != from[0])); then
         echo "from $1 to $2: this is another major version"
-    elif [[ $(version_compare "$1" "$2") == 1 ]]; then
+    elif is_older_version "$2" "$1"; then
         echo "from $1 to $2: this is an older version; use --rollback to go back"
     elif ((version_parts[1] > from[1] + 1)); then
         echo "from $1 to $2: only one minor version at a time is allowed, not $((version_parts[1] - from[1]))"
