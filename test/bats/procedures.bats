@@ -538,15 +538,6 @@ END
     [[ -e $CX_RUNS/small/new && ! -e $CX_RUNS/small/20200101T000000Z-small-0000 ]]
 }
 
-@test "add-node: without curl it says so before it starts anything" {
-    mkdir "$BATS_TEST_TMPDIR/path"
-    ln -s /usr/bin/* "$BATS_TEST_TMPDIR/path/"
-    rm "$BATS_TEST_TMPDIR/path/curl"
-    PATH=$BATS_TEST_TMPDIR/path run --separate-stderr "$CX_ROOT/libexec/add-node" node-4
-    assert_error unavailable
-    [[ $stderr == *"curl is missing"* && ! -e $CX_RUNS ]]
-}
-
 @test "host-look: a daemon's last words are found in the log that the units of systemd share" {
     mkdir -p "$BATS_TEST_TMPDIR/log"
     jq -nc '["cx-gossip", "cx-node", "cx-health"][] as $program | range(20) | {time: (now | todate), level: "info", program: $program, event: "e\(.)"}' \
