@@ -40,25 +40,25 @@ static void try_stream(cx_bytes stream)
         abort();
 }
 
-static void add_file(const char *path, cx_bytes content, cx_buffer *stream)
+static void add_file(const char *path, cx_bytes content, cx_tar_writer *tar)
 {
-    const cx_tar_entry entry = {.path = path, .mode = 0600, .size = (int64_t)content.size};
+    cx_err err;
 
-    cx_tar_add_header(&entry, stream);
-    cx_buffer_add(stream, content.data, content.size);
-    cx_tar_add_padding(entry.size, stream);
+    if (!cx_tar_add(tar, &(cx_tar_entry){.path = path, .mode = 0600}, content, &err))
+        abort();
 }
 
 static void try_files(cx_bytes inventory, cx_bytes other)
 {
     CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
+    cx_tar_writer *tar = cx_tar_begin(&stream);
 
-    add_file(CX_KIT_INVENTORY, inventory, &stream);
-    add_file(CX_KIT_IDENTITY, other, &stream);
-    add_file("backup/recipients.txt", other, &stream);
-    add_file("policies/backup.yaml", other, &stream);
-    add_file("storage/credentials-1", cx_bytes_of(""), &stream);
-    cx_tar_add_end(&stream);
+    add_file(CX_KIT_INVENTORY, inventory, tar);
+    add_file(CX_KIT_IDENTITY, other, tar);
+    add_file("backup/recipients.txt", other, tar);
+    add_file("policies/backup.yaml", other, tar);
+    add_file("storage/credentials-1", cx_bytes_of(""), tar);
+    cx_tar_end(&tar);
     try_stream(cx_buffer_bytes(&stream));
 }
 

@@ -36,7 +36,7 @@ size_t cx_attributes_copy(const cx_attributes *from, cx_rights rights, cx_attrib
 /* Whether there is an ACL that says who may read and write. */
 bool cx_attributes_have_acl(const cx_attributes *attributes);
 void cx_attributes_free(cx_attributes *attributes);
-/* Whether a pax record is one of these. */
+/* Whether a key is one of these. */
 bool cx_attributes_has_key(const char *key, size_t size);
 /* The mode for a program or file system that has no ACLs. With an ACL, stat(2) shows the mask in
  * place of the group's rights, which may be fewer. Users and groups that the ACL names are then

@@ -1,232 +1,236 @@
 #include "repo/files/tar.h"
 
 #include <inttypes.h>
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum {
-    NAME_SIZE = 100,
-    PREFIX_SIZE = 155,
-    OWNER_SIZE = 32,
-    PART_MAX = 255,
-    PAX_NAME_PARTS = 2,
+#include <archive.h>
+#include <archive_entry.h>
+
+static const mode_t types[] = {
+    [CX_TAR_FILE] = AE_IFREG,
+    [CX_TAR_FOLDER] = AE_IFDIR,
+    [CX_TAR_LINK] = AE_IFLNK,
+    [CX_TAR_PIPE] = AE_IFIFO,
+    [CX_TAR_CHARACTER_DEVICE] = AE_IFCHR,
+    [CX_TAR_BLOCK_DEVICE] = AE_IFBLK,
 };
 
-static const int64_t id_max = 07777777;       /* what 7 octal digits hold */
-static const int64_t size_max = 077777777777; /* and 11 */
+/* ---- writing */
 
-struct header { /* ustar, POSIX.1 */
-    char name[NAME_SIZE];
-    char mode[8];
-    char uid[8];
-    char gid[8];
-    char size[12];
-    char mtime[12];
-    char checksum[8];
-    char type;
-    char link[NAME_SIZE];
-    char magic[6];
-    char version[2];
-    char user[OWNER_SIZE];
-    char group[OWNER_SIZE];
-    char device_major[8];
-    char device_minor[8];
-    char prefix[PREFIX_SIZE];
-    char rest[12];
+struct cx_tar_writer {
+    struct archive *archive;
 };
 
-_Static_assert(sizeof(struct header) == CX_TAR_BLOCK, "a header is one block");
-
-static void put_octal(char *field, size_t size, int64_t value)
+static la_ssize_t append_bytes(struct archive *archive, void *stream, const void *data, size_t size)
 {
-    for (size_t i = size - 1; i-- > 0; value >>= 3)
-        field[i] = (char)('0' + (value & 7));
-    field[size - 1] = '\0';
+    (void)archive;
+    cx_buffer_add(stream, data, size);
+    return (la_ssize_t)size;
 }
 
-static void put_text(char *field, size_t size, const char *text)
+cx_tar_writer *cx_tar_begin(cx_buffer *stream)
 {
-    memcpy(field, text, strnlen(text, size));
+    cx_tar_writer *writer = cx_alloc(1, sizeof *writer);
+
+    writer->archive = archive_write_new();
+    archive_write_set_format_gnutar(writer->archive);
+    archive_write_set_bytes_per_block(writer->archive,
+                                      0); /* libarchive then keeps no copy of a secret */
+    archive_write_open(writer->archive, stream, NULL, append_bytes, NULL);
+    return writer;
 }
 
-static void add_block(struct header *header, cx_buffer *stream)
+bool cx_tar_add(cx_tar_writer *writer, const cx_tar_entry *entry, cx_bytes content, cx_err *err)
 {
-    unsigned sum = 0;
+    struct archive_entry *header = archive_entry_new();
+    bool is_written;
 
-    memset(header->checksum, ' ', sizeof header->checksum);
-    for (size_t i = 0; i < sizeof *header; i++)
-        sum += ((const uint8_t *)header)[i];
-    put_octal(header->checksum, 7, sum); /* six digits, NUL, blank: as everybody does it */
-    cx_buffer_add(stream, header, sizeof *header);
+    archive_entry_copy_pathname(header, entry->path);
+    archive_entry_copy_symlink(header, entry->target);
+    archive_entry_set_mode(header, types[entry->kind] | entry->mode);
+    archive_entry_set_mtime(header, entry->mtime_seconds, 0);
+    archive_entry_set_size(header, (int64_t)content.size);
+    is_written = archive_write_header(writer->archive, header) == ARCHIVE_OK &&
+                 archive_write_data(writer->archive, content.data, content.size) >= 0;
+    archive_entry_free(header);
+    return is_written || cx_fail(err, CX_INVALID, "tar stream: %s: %s", entry->path,
+                                 archive_error_string(writer->archive) ?: "it can't be added");
 }
 
-/* One record "SIZE KEY=VALUE\n", where SIZE counts its own digits. */
-static void add_bytes(cx_buffer *records, const char *key, cx_bytes value)
+void cx_tar_end(cx_tar_writer **owner)
 {
-    size_t rest = strlen(key) + value.size + 3;
-    size_t digits = 1;
+    CX_AUTO(cx_free) cx_tar_writer *writer = CX_TAKE(*owner);
 
-    for (size_t power = 10; rest + digits >= power; power *= 10)
-        digits++;
-    cx_buffer_addf(records, "%zu %s=", rest + digits, key);
-    cx_buffer_add(records, value.data, value.size);
-    cx_buffer_add(records, "\n", 1);
+    if (writer != NULL)
+        archive_write_free(writer->archive);
 }
 
-static void add_record(cx_buffer *records, const char *key, const char *value)
+/* ---- reading */
+
+struct cx_tar_reader {
+    struct archive *archive; /* NULL before the first entry */
+    cx_tar_fill *fill;
+    void *arg;
+    bool has_fill_failed;
+    cx_err fill_error;
+    int64_t content_left; /* bytes of the entry that were not taken */
+    char *path;
+    cx_attributes attributes;
+};
+
+static la_ssize_t give_piece(struct archive *archive, void *arg, const void **data)
 {
-    add_bytes(records, key, cx_bytes_of(value));
+    cx_tar_reader *reader = arg;
+    cx_bytes piece = {0};
+
+    (void)archive;
+    reader->has_fill_failed = !reader->fill(reader->arg, &piece, &reader->fill_error);
+    *data = piece.data;
+    return reader->has_fill_failed ? ARCHIVE_FATAL : (la_ssize_t)piece.size;
 }
 
-static void add_number(cx_buffer *records, const char *key, int64_t value)
+static bool fail_reading(const cx_tar_reader *reader, cx_err *err)
 {
-    char text[24];
-
-    snprintf(text, sizeof text, "%" PRId64, value);
-    add_record(records, key, text);
-}
-
-/* A path that is longer than the name field is split at a slash, if it can be. */
-static bool put_path(struct header *header, const char *path)
-{
-    size_t size = strlen(path);
-
-    if (size <= NAME_SIZE) {
-        put_text(header->name, NAME_SIZE, path);
-        return true;
-    }
-    for (const char *slash = path + size - NAME_SIZE - 1; *slash != '\0'; slash++) {
-        if (*slash != '/' || slash == path || slash[1] == '\0')
-            continue;
-        if (slash - path > PREFIX_SIZE)
-            break;
-        memcpy(header->prefix, path, (size_t)(slash - path));
-        put_text(header->name, NAME_SIZE, slash + 1);
-        return true;
-    }
-    /* Never read where the extended header is; a shortened name for old programs. */
-    put_text(header->name, NAME_SIZE, path);
+    if (!reader->has_fill_failed)
+        return cx_fail(err, CX_CORRUPT, "tar stream, at byte %" PRId64 ": %s",
+                       archive_filter_bytes(reader->archive, 0),
+                       archive_error_string(reader->archive) ?: "it is cut");
+    *err = reader->fill_error;
     return false;
 }
 
-/* Before the first second of 1970 the fraction counts down from zero. */
-static void add_mtime(cx_buffer *records, const cx_tar_entry *entry)
+static bool start_reading(cx_tar_reader *reader)
 {
-    int64_t seconds = entry->mtime_seconds;
-    int64_t ns = entry->mtime_ns;
-    bool is_negative = seconds < 0;
-    char text[48];
-
-    if (is_negative && ns > 0) {
-        seconds++;
-        ns = 1000000000 - ns;
-    }
-    int size = snprintf(text, sizeof text, "%s%" PRId64 ".%09" PRId64,
-                        is_negative && seconds == 0 ? "-" : "", seconds, ns);
-
-    while (size > 0 && text[size - 1] == '0')
-        text[--size] = '\0';
-    if (size > 0 && text[size - 1] == '.')
-        text[size - 1] = '\0';
-    add_record(records, "mtime", text);
+    reader->archive = archive_read_new();
+    archive_read_support_format_tar(reader->archive);
+    archive_read_support_format_empty(reader->archive);
+    return archive_read_open(reader->archive, reader, NULL, give_piece, NULL) == ARCHIVE_OK;
 }
 
-void cx_tar_add_header(const cx_tar_entry *entry, cx_buffer *stream)
+static void add_acl(struct archive_entry *header, int type, const char *key, cx_attributes *to)
 {
-    static const char types[] = {
-        [CX_TAR_FILE] = '0',         [CX_TAR_FOLDER] = '5', [CX_TAR_LINK] = '2',
-        [CX_TAR_HARD_LINK] = '1',    [CX_TAR_PIPE] = '6',   [CX_TAR_CHARACTER_DEVICE] = '3',
-        [CX_TAR_BLOCK_DEVICE] = '4',
+    const int style = ARCHIVE_ENTRY_ACL_STYLE_EXTRA_ID | ARCHIVE_ENTRY_ACL_STYLE_SEPARATOR_COMMA;
+    CX_AUTO(cx_free) char *text = archive_entry_acl_to_text(header, NULL, type | style);
+
+    if (text != NULL)
+        cx_attributes_add(to, key, cx_bytes_of(text));
+}
+
+static void read_attributes(struct archive_entry *header, cx_attributes *to)
+{
+    const char *name;
+    const void *value;
+    size_t size;
+
+    cx_attributes_free(to);
+    add_acl(header, ARCHIVE_ENTRY_ACL_TYPE_ACCESS, "SCHILY.acl.access", to);
+    add_acl(header, ARCHIVE_ENTRY_ACL_TYPE_DEFAULT, "SCHILY.acl.default", to);
+    archive_entry_xattr_reset(header);
+    while (archive_entry_xattr_next(header, &name, &value, &size) == ARCHIVE_OK) {
+        CX_AUTO(cx_free) char *key = cx_format("SCHILY.xattr.%s", name);
+
+        cx_attributes_add(to, key, (cx_bytes){value, size});
+    }
+}
+
+static cx_tar_kind find_kind(struct archive_entry *header)
+{
+    if (archive_entry_hardlink(header) != NULL)
+        return CX_TAR_HARD_LINK;
+    for (size_t kind = 0; kind < CX_COUNT(types); kind++)
+        if (types[kind] != 0 && types[kind] == archive_entry_filetype(header))
+            return (cx_tar_kind)kind;
+    return CX_TAR_FILE;
+}
+
+static const char *text_or_null(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? text : NULL;
+}
+
+static bool read_entry(cx_tar_reader *reader, struct archive_entry *header, cx_tar_entry *entry,
+                       cx_err *err)
+{
+    const cx_tar_kind kind = find_kind(header);
+    const char *path = archive_entry_pathname(header) ?: "";
+
+    cx_free(&reader->path);
+    reader->path = cx_strndup(path, strlen(path) - cx_ends_with(path, "/"));
+    reader->content_left = kind == CX_TAR_FILE ? archive_entry_size(header) : 0;
+    read_attributes(header, &reader->attributes);
+    *entry = (cx_tar_entry){
+        .kind = kind,
+        .path = reader->path,
+        .target = text_or_null(archive_entry_hardlink(header) ?: archive_entry_symlink(header)),
+        /* libarchive widens the stored mode to the rights of the ACL's group. */
+        .mode = cx_attributes_mode(&reader->attributes, archive_entry_perm(header)),
+        .uid = archive_entry_uid(header),
+        .gid = archive_entry_gid(header),
+        .user = text_or_null(archive_entry_uname(header)),
+        .group = text_or_null(archive_entry_gname(header)),
+        .size = reader->content_left,
+        .mtime_seconds = archive_entry_mtime(header),
+        .mtime_ns = archive_entry_mtime_nsec(header),
+        .attributes = &reader->attributes,
+        .device_major = (uint32_t)archive_entry_rdevmajor(header),
+        .device_minor = (uint32_t)archive_entry_rdevminor(header),
     };
-    CX_AUTO(cx_buffer_free) cx_buffer records = {0};
-    CX_AUTO(cx_free)
-    char *path = cx_format("%s%s", entry->path, entry->kind == CX_TAR_FOLDER ? "/" : "");
-    struct header header = {.type = types[entry->kind], .magic = "ustar", .version = {'0', '0'}};
-    int64_t size = entry->kind == CX_TAR_FILE ? entry->size : 0;
-    bool mtime_fits = entry->mtime_seconds >= 0 && entry->mtime_seconds <= size_max;
-
-    if (!put_path(&header, path))
-        add_record(&records, "path", path);
-    if (entry->kind == CX_TAR_LINK || entry->kind == CX_TAR_HARD_LINK) {
-        put_text(header.link, NAME_SIZE, entry->target);
-        if (strlen(entry->target) > NAME_SIZE)
-            add_record(&records, "linkpath", entry->target);
+    if (entry->mtime_seconds < 0 && entry->mtime_ns > 0) { /* libarchive reads -1.75 as -1 + 0.75 */
+        entry->mtime_seconds--;
+        entry->mtime_ns = 1000000000 - entry->mtime_ns;
     }
-    if (entry->kind == CX_TAR_CHARACTER_DEVICE || entry->kind == CX_TAR_BLOCK_DEVICE) {
-        put_octal(header.device_major, sizeof header.device_major, entry->device_major);
-        put_octal(header.device_minor, sizeof header.device_minor, entry->device_minor);
-    }
-    put_octal(header.mode, sizeof header.mode, entry->mode & 07777);
-    put_octal(header.uid, sizeof header.uid, entry->uid <= id_max ? entry->uid : 0);
-    if (entry->uid > id_max)
-        add_number(&records, "uid", entry->uid);
-    put_octal(header.gid, sizeof header.gid, entry->gid <= id_max ? entry->gid : 0);
-    if (entry->gid > id_max)
-        add_number(&records, "gid", entry->gid);
-    put_octal(header.size, sizeof header.size, size <= size_max ? size : 0);
-    if (size > size_max)
-        add_number(&records, "size", size);
-    put_octal(header.mtime, sizeof header.mtime, mtime_fits ? entry->mtime_seconds : 0);
-    if (!mtime_fits || entry->mtime_ns > 0)
-        add_mtime(&records, entry);
-    if (entry->user != NULL && strlen(entry->user) < OWNER_SIZE)
-        put_text(header.user, OWNER_SIZE, entry->user);
-    if (entry->group != NULL && strlen(entry->group) < OWNER_SIZE)
-        put_text(header.group, OWNER_SIZE, entry->group);
-
-    for (size_t i = 0; entry->attributes != NULL && i < entry->attributes->count; i++) {
-        const cx_attribute *attribute = &entry->attributes->items[i];
-
-        add_bytes(&records, attribute->key, (cx_bytes){attribute->value, attribute->size});
-    }
-    if (records.size > 0) {
-        struct header pax = {.type = 'x', .magic = "ustar", .version = {'0', '0'}};
-
-        put_text(pax.name, NAME_SIZE, "pax");
-        put_octal(pax.mode, sizeof pax.mode, 0600);
-        put_octal(pax.uid, sizeof pax.uid, 0);
-        put_octal(pax.gid, sizeof pax.gid, 0);
-        put_octal(pax.size, sizeof pax.size, (int64_t)records.size);
-        put_octal(pax.mtime, sizeof pax.mtime, 0);
-        add_block(&pax, stream);
-        cx_buffer_add(stream, records.data, records.size);
-        cx_tar_add_padding((int64_t)records.size, stream);
-    }
-    add_block(&header, stream);
+    if (kind == CX_TAR_LINK && entry->target == NULL)
+        return cx_fail(err, CX_CORRUPT, "tar stream: the link %.100s has no target", path);
+    return cx_tar_check_path(entry->path, err) &&
+           (kind != CX_TAR_HARD_LINK || cx_tar_check_path(entry->target ?: "", err));
 }
 
-void cx_tar_add_padding(int64_t size, cx_buffer *stream)
+cx_tar_reader *cx_tar_open(cx_tar_fill *fill, void *arg)
 {
-    static const uint8_t zeros[CX_TAR_BLOCK];
-    size_t over = (size_t)(size % CX_TAR_BLOCK);
+    cx_tar_reader *reader = cx_alloc(1, sizeof *reader);
 
-    if (over > 0)
-        cx_buffer_add(stream, zeros, CX_TAR_BLOCK - over);
+    *reader = (cx_tar_reader){.fill = fill, .arg = arg};
+    return reader;
 }
 
-void cx_tar_add_end(cx_buffer *stream)
+void cx_tar_close(cx_tar_reader **owner)
 {
-    static const uint8_t zeros[2 * CX_TAR_BLOCK];
+    CX_AUTO(cx_free) cx_tar_reader *reader = CX_TAKE(*owner);
 
-    cx_buffer_add(stream, zeros, sizeof zeros);
+    if (reader == NULL)
+        return;
+    archive_read_free(reader->archive);
+    cx_free(&reader->path);
+    cx_attributes_free(&reader->attributes);
 }
 
-bool cx_tar_check_path(const char *path, cx_err *err)
+bool cx_tar_next(cx_tar_reader *reader, cx_tar_entry *entry, bool *found, cx_err *err)
 {
-    size_t size = strnlen(path, CX_TAR_PATH_MAX + 1);
+    struct archive_entry *header = NULL;
+    const int status = reader->archive != NULL || start_reading(reader)
+                           ? archive_read_next_header(reader->archive, &header)
+                           : ARCHIVE_FATAL;
 
-    if (size == 0 || size > CX_TAR_PATH_MAX)
-        return cx_fail(err, CX_INVALID, "the path of an entry has %s",
-                       size == 0 ? "no byte" : "too many bytes");
-    for (const char *part = path; part != NULL; part = strchr(part, '/')) {
-        part += *part == '/' && part > path;
+    /* libarchive warns of a long name that is not ASCII, and keeps its bytes. */
+    *found = status == ARCHIVE_OK || status == ARCHIVE_WARN;
+    if (reader->has_fill_failed || (!*found && status != ARCHIVE_EOF))
+        return fail_reading(reader, err);
+    return !*found || read_entry(reader, header, entry, err);
+}
 
-        size_t length = strcspn(part, "/");
+bool cx_tar_content(cx_tar_reader *reader, cx_bytes *piece, cx_err *err)
+{
+    const void *data = NULL;
+    size_t size = 0;
+    la_int64_t offset;
 
-        if (length == 0 || length > PART_MAX || (length == 1 && part[0] == '.') ||
-            (length == 2 && part[0] == '.' && part[1] == '.'))
-            return cx_fail(err, CX_INVALID,
-                           "the path of an entry leads out of its directory: %.100s", path);
-    }
+    /* At the end libarchive would read the padding, which may be in a damaged segment although the file is whole. */
+    if (reader->content_left > 0 &&
+        (archive_read_data_block(reader->archive, &data, &size, &offset) != ARCHIVE_OK ||
+         size == 0))
+        return fail_reading(reader, err);
+    reader->content_left -= (int64_t)size;
+    *piece = (cx_bytes){data, size};
     return true;
 }

@@ -17,10 +17,10 @@
 #include "base/err.h"
 #include "base/map.h"
 #include "base/user.h"
+#include "repo/files/entry.h"
 #include "repo/files/exclude.h"
 #include "repo/files/fault.h"
 #include "repo/files/stat_ahead.h"
-#include "repo/files/tar.h"
 
 enum {
     CX_WALK_DEPTH_MAX = 256, /* each folder that is open takes a descriptor */

@@ -5,7 +5,7 @@
  * A path that is not UTF-8 stands in "path_base64" too, which counts then. Pure: no I/O. */
 #pragma once
 
-#include "repo/files/tar.h"
+#include "repo/files/entry.h"
 #include "repo/format/segment.h"
 
 enum {

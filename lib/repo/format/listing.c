@@ -230,7 +230,7 @@ static void scan_attributes(cx_scan *scan, cx_listed *listed)
 
         cx_scan_text(scan, "]");
         scan->failed = scan->failed || !cx_attributes_has_key(key, strlen(key)) ||
-                       (bytes += strlen(key) + size) > CX_TAR_PAX_MAX;
+                       (bytes += strlen(key) + size) > 2 * CX_ATTRIBUTES_MAX;
         if (scan->failed)
             return;
         if (strcmp(key, changed_mark) == 0) {

@@ -3,7 +3,7 @@
  * The reader takes exactly what the writer writes. A listing is hostile even when it is signed. Pure: no I/O. */
 #pragma once
 
-#include "repo/files/tar.h"
+#include "repo/files/entry.h"
 #include "repo/format/pack.h"
 
 enum {

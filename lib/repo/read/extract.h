@@ -15,8 +15,8 @@
 
 #include <sys/stat.h>
 
+#include "repo/files/entry.h"
 #include "repo/files/fault.h"
-#include "repo/files/tar.h"
 
 typedef struct cx_extract cx_extract;
 

@@ -2,7 +2,10 @@
 #include <openssl/evp.h>
 
 #include "base/interrupt.h"
+#include "repo/files/tar.h"
 #include "repo/read/segments_read.h"
+
+enum { TAR_BLOCK = 512 };
 
 struct scan {
     cx_repo *repo;
@@ -54,7 +57,7 @@ static bool scan_content(struct scan *scan, cx_tar_reader *tar, cx_index_entry *
         EVP_DigestFinal_ex(scan->digest, entry->sha256, NULL);
     /* The padding of a command's output is a segment of its own. */
     entry->segment_count = scan->count - first +
-                           (ends_segment && entry->tar.size % CX_TAR_BLOCK != 0 &&
+                           (ends_segment && entry->tar.size % TAR_BLOCK != 0 &&
                             scan->count < scan->component->segment_count);
     for (size_t i = 0; i < entry->segment_count; i++)
         cx_buffer_add(ids, scan->component->segments[first + i].id, CX_SEGMENT_ID_SIZE);

@@ -13,6 +13,7 @@
 #include "base/interrupt.h"
 #include "base/map.h"
 #include "base/text.h"
+#include "repo/files/tar.h"
 #include "repo/flow.h"
 
 enum {

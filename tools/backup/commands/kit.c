@@ -19,6 +19,7 @@
 #include "config/share.h"
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
+#include "repo/files/tar.h"
 #include "repo/files/walk.h"
 #include "seal/sha256.h"
 
@@ -78,6 +79,7 @@ struct kit {
     json_t *cx;         /* of kit.json */
     char *earlier_path; /* where the file that was at the output is kept; or NULL */
     cx_buffer stream;
+    cx_tar_writer *tar; /* of the stream */
     const char *ca_dir;
     bool is_for_cluster;
     int backup_format;
@@ -92,6 +94,7 @@ static void free_kit(struct kit *kit)
     cx_json_free(&kit->missing);
     cx_json_free(&kit->cx);
     cx_free(&kit->earlier_path);
+    cx_tar_end(&kit->tar);
     cx_kit_wipe(&kit->stream);
     kit_cluster_free(&kit->cluster);
 }
@@ -161,23 +164,19 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     kit->backup_format = cx_exists(kit->paths[kit->root_count - 1]) ? KIT_BACKUP_FORMAT : 1;
 }
 
-static bool add_content(struct kit *kit, cx_tar_entry *entry, cx_bytes content, cx_err *err)
+static bool add_content(struct kit *kit, const cx_tar_entry *entry, cx_bytes content, cx_err *err)
 {
     uint8_t digest[CX_SHA256_SIZE];
     CX_AUTO(cx_free) char *hex = NULL;
 
     if (content.size > CX_KIT_MAX - kit->stream.size)
         return cx_fail(err, CX_TOO_LARGE, "a kit has at most %d bytes", CX_KIT_MAX);
-    entry->size = (int64_t)content.size;
-    cx_tar_add_header(entry, &kit->stream);
-    cx_buffer_add(&kit->stream, content.data, content.size);
-    cx_tar_add_padding(entry->size, &kit->stream);
     cx_sha256_bulk(content, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     json_array_append_new(kit->files,
                           json_pack("{s:o, s:I, s:s}", "path", cx_json_text(entry->path), "size",
-                                    (json_int_t)entry->size, "sha256", hex));
-    return true;
+                                    (json_int_t)content.size, "sha256", hex));
+    return cx_tar_add(kit->tar, entry, content, err);
 }
 
 static bool add_file(struct kit *kit, const cx_walk *walk, const cx_walk_entry *walked,
@@ -226,9 +225,8 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
             .mtime_seconds = walked->identity.mtime.tv_sec,
         };
 
-        if (walked->kind != CX_TAR_FILE)
-            cx_tar_add_header(&entry, &kit->stream);
-        else if (!add_file(kit, &walk, walked, scratch, &entry, err))
+        if (!(walked->kind == CX_TAR_FILE ? add_file(kit, &walk, walked, scratch, &entry, err)
+                                          : cx_tar_add(kit->tar, &entry, (cx_bytes){0}, err)))
             return false;
     }
     return true;
@@ -435,12 +433,13 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
     CX_AUTO(cx_kit_content_free) cx_kit_content opened = {0};
 
+    kit->tar = cx_tar_begin(&kit->stream);
     if (!add_start(run, config, kit, err) || !add_all_made(kit, &kit->cluster.secrets, err) ||
         !add_files(kit, option->output, err) || !add_inventory(kit, config, err))
         return false;
     if (!run->table)
         json_object_set(document, "cx", kit->cx);
-    cx_tar_add_end(&kit->stream);
+    cx_tar_end(&kit->tar);
     if (!cx_age_seal_passphrase(passphrase, cx_buffer_bytes(&kit->stream), &sealed, err) ||
         !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
         !cx_kit_read(option->output, passphrase, NULL, &opened, err))
@@ -481,13 +480,14 @@ bool kit_of_this_host(const cx_run *run, const char *scratch, cx_kit_content *co
         return cx_fail(err, CX_NOT_FOUND, "this host does not have the CA's key, %s", ca_key);
     kit.ca_dir = config->ca_dir;
     kit.is_for_cluster = true;
+    kit.tar = cx_tar_begin(&kit.stream);
     lay_out(run, config, &option, &kit);
     add_root(&kit, find_identity(run, &option), CX_KIT_IDENTITY, "identity");
     if (!kit_describe_cluster(run, config, kit.ca_dir, &option.repos, &kit.cluster, err) ||
         !add_all_made(&kit, &kit.cluster.secrets, err) || !add_files(&kit, scratch, err) ||
         !add_inventory(&kit, config, err))
         return false;
-    cx_tar_add_end(&kit.stream);
+    cx_tar_end(&kit.tar);
     return cx_kit_parse(cx_buffer_bytes(&kit.stream), content, err);
 }
 

@@ -20,7 +20,7 @@
 #include "base/map.h"
 #include "base/text.h"
 #include "placed.h"
-#include "repo/files/tar.h"
+#include "repo/files/entry.h"
 
 typedef struct restore_backup restore_backup;
 

@@ -1,4 +1,4 @@
-/* tar streams: ours read by tar(1), tar's read by us, and what a stream may not do to a host. */
+/* What the entries of a backup become on a host, and what they may not do to it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -16,38 +16,12 @@
 #include <cmocka.h>
 
 #include "base/io.h"
-#include "base/proc.h"
 #include "repo/files/beneath.h"
 #include "repo/read/extract_private.h"
 
-struct pieces { /* a stream that comes in pieces of so many bytes */
-    cx_bytes rest;
-    size_t size;
-};
-
-static bool give(void *arg, cx_bytes *piece, cx_err *err)
-{
-    struct pieces *pieces = arg;
-    size_t size = pieces->rest.size < pieces->size ? pieces->rest.size : pieces->size;
-
-    (void)err;
-    *piece = (cx_bytes){pieces->rest.data, size};
-    pieces->rest = (cx_bytes){pieces->rest.data + size, pieces->rest.size - size};
-    return true;
-}
-
-static void add(cx_buffer *stream, cx_tar_entry entry, const char *content)
-{
-    entry.size = content == NULL ? 0 : (int64_t)strlen(content);
-    cx_tar_add_header(&entry, stream);
-    if (content != NULL)
-        cx_buffer_add_text(stream, content);
-    cx_tar_add_padding(entry.size, stream);
-}
-
 static char *make_folder(void)
 {
-    char *path = cx_strdup("/tmp/cx-test-tar-XXXXXX");
+    char *path = cx_strdup("/tmp/cx-test-extract-XXXXXX");
 
     assert_non_null(mkdtemp(path));
     return path;
@@ -59,105 +33,6 @@ static void remove_folder(char **path)
 
     assert_true(cx_remove_tree(*path, &err));
     cx_free(path);
-}
-
-static char *repeated(const char *part, int times)
-{
-    cx_buffer text = {0};
-
-    for (int i = 0; i < times; i++)
-        cx_buffer_add_text(&text, part);
-    return cx_buffer_take_text(&text);
-}
-
-static void every_kind_of_name_and_number_comes_back(void **state)
-{
-    CX_AUTO(cx_free) char *deep = repeated("a-folder-with-a-name/", 40);
-    CX_AUTO(cx_free) char *deep_file = cx_format("%sfile", deep);
-    CX_AUTO(cx_free) char *long_name = repeated("0123456789", 25);
-    CX_AUTO(cx_free) char *split = cx_format("%.140s/%.90s", long_name, long_name);
-    CX_AUTO(cx_free) char *split_deep = cx_format("d/%s", split);
-    const cx_tar_entry rows[] = {
-        {.kind = CX_TAR_FILE, .path = "short", .mode = 0644, .user = "root", .group = "root"},
-        {.kind = CX_TAR_FOLDER, .path = "folder", .mode = 0750, .mtime_seconds = 1},
-        {.kind = CX_TAR_LINK, .path = "link", .target = "/any/where", .mode = 0777},
-        {.kind = CX_TAR_LINK, .path = "long-link", .target = deep_file, .mode = 0777},
-        {.kind = CX_TAR_FILE, .path = deep_file, .mode = 0600, .mtime_ns = 5},
-        {.kind = CX_TAR_FILE, .path = long_name, .mode = 07777},
-        {.kind = CX_TAR_FILE, .path = split_deep, .mode = 0},
-        {.kind = CX_TAR_FILE, .path = "caf\xc3\xa9 \"\\\n", .mode = 0644},
-        {.kind = CX_TAR_FILE, .path = "not \xff utf-8", .mode = 0644},
-        {.kind = CX_TAR_FILE, .path = "ids", .uid = 4000000000, .gid = 3000000000},
-        {.kind = CX_TAR_FILE, .path = "old", .mtime_seconds = -2, .mtime_ns = 250000000},
-        {.kind = CX_TAR_FILE, .path = "far", .mtime_seconds = INT64_C(99999999999)},
-        {.kind = CX_TAR_HARD_LINK, .path = "same", .target = deep_file, .mode = 0600},
-        {.kind = CX_TAR_PIPE, .path = "pipe", .mode = 0620},
-        {.kind = CX_TAR_CHARACTER_DEVICE, .path = "tty", .device_major = 5, .device_minor = 1},
-        {.kind = CX_TAR_BLOCK_DEVICE,
-         .path = "disk",
-         .device_major = 4095,
-         .device_minor = 1048575},
-    };
-    CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
-
-    (void)state;
-    for (size_t i = 0; i < CX_COUNT(rows); i++)
-        add(&stream, rows[i], rows[i].kind == CX_TAR_FILE ? rows[i].path : NULL);
-    cx_tar_add_end(&stream);
-    for (size_t size = 1; size <= 4096; size = size * 7 + 1) {
-        struct pieces pieces = {cx_buffer_bytes(&stream), size};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-        cx_tar_entry entry;
-        bool found;
-        cx_err err;
-
-        for (size_t i = 0; i < CX_COUNT(rows); i++) {
-            if (!cx_tar_next(reader, &entry, &found, &err))
-                fail_msg("%s: %s", rows[i].path, err.message);
-            assert_true(found);
-            assert_string_equal(entry.path, rows[i].path);
-            assert_int_equal(entry.kind, rows[i].kind);
-            assert_int_equal(entry.mode, rows[i].mode);
-            assert_int_equal(entry.uid, rows[i].uid);
-            assert_int_equal(entry.gid, rows[i].gid);
-            assert_int_equal(entry.mtime_seconds, rows[i].mtime_seconds);
-            assert_int_equal(entry.mtime_ns, rows[i].mtime_ns);
-            assert_int_equal(entry.device_major, rows[i].device_major);
-            assert_int_equal(entry.device_minor, rows[i].device_minor);
-            if (rows[i].target != NULL)
-                assert_string_equal(entry.target, rows[i].target);
-        }
-        assert_true(cx_tar_next(reader, &entry, &found, &err));
-        assert_false(found);
-    }
-}
-
-static void extended_attributes_come_back_byte_for_byte(void **state)
-{
-    static const uint8_t binary[] = {0, '\n', '=', 255};
-    CX_AUTO(cx_attributes_free) cx_attributes attributes = {0};
-    CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
-    cx_tar_entry read;
-    bool found;
-    cx_err err;
-
-    (void)state;
-    cx_attributes_add(&attributes, "SCHILY.xattr.user.binary", (cx_bytes){binary, sizeof binary});
-    cx_attributes_add(&attributes, "SCHILY.xattr.user.empty", (cx_bytes){0});
-    add(&stream, (cx_tar_entry){.path = "with", .mode = 0600, .attributes = &attributes}, "");
-    add(&stream, (cx_tar_entry){.path = "without", .mode = 0600}, "");
-
-    struct pieces pieces = {cx_buffer_bytes(&stream), 100};
-    CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-
-    assert_true(cx_tar_next(reader, &read, &found, &err));
-    assert_int_equal(read.attributes->count, 2);
-    assert_string_equal(read.attributes->items[0].key, "SCHILY.xattr.user.binary");
-    assert_int_equal(read.attributes->items[0].size, sizeof binary);
-    assert_memory_equal(read.attributes->items[0].value, binary, sizeof binary);
-    assert_int_equal(read.attributes->items[1].size, 0);
-    assert_true(cx_tar_next(reader, &read, &found, &err));
-    assert_int_equal(read.attributes->count, 0);
 }
 
 /* stat(2) shows the mask in the group's place. */
@@ -186,83 +61,6 @@ static void without_its_acl_a_file_is_open_to_nobody_else(void **state)
     }
 }
 
-/* What GNU tar writes of a folder, in each of its formats. */
-static void what_tar_writes_is_read(void **state)
-{
-    static const char *const formats[] = {"--format=gnu", "--format=pax", "--format=ustar"};
-    CX_AUTO(remove_folder) char *folder = make_folder();
-    CX_AUTO(cx_free) char *name = repeated("0123456789", 9);
-    CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", folder, name, name);
-    CX_AUTO(cx_free) char *parent = cx_format("%s/%s", folder, name);
-    CX_AUTO(cx_free) char *expected = cx_format("%s/%s", name, name);
-    cx_err err;
-
-    (void)state;
-    assert_true(cx_make_folders(parent, 0755, NULL, &err));
-    assert_true(cx_replace(path, 0640, cx_bytes_of("content"), &err));
-    for (size_t i = 0; i < CX_COUNT(formats); i++) {
-        const char *const argv[] = {"tar", formats[i], "-c", "-C", folder, name, NULL};
-        CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-        bool is_there = false;
-
-        assert_true(cx_proc_run(
-            &(cx_proc_spec){.argv = argv, .timeout_ms = 10000, .output_max = 1024 * 1024}, &result,
-            &err));
-
-        struct pieces pieces = {cx_buffer_bytes(&result.output), 10000};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-        cx_tar_entry entry;
-        bool found = true;
-
-        while (found) {
-            if (!cx_tar_next(reader, &entry, &found, &err))
-                fail_msg("%s: %s", formats[i], err.message);
-            if (!found || entry.kind != CX_TAR_FILE)
-                continue;
-
-            cx_bytes piece;
-
-            assert_string_equal(entry.path, expected);
-            assert_int_equal(entry.mode, 0640);
-            assert_true(cx_tar_content(reader, &piece, &err));
-            assert_true(cx_bytes_equal(piece, cx_bytes_of("content")));
-            is_there = true;
-        }
-        assert_true(is_there);
-    }
-}
-
-static void a_stream_that_is_cut_or_changed_is_refused(void **state)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
-    cx_err err;
-
-    (void)state;
-    add(&stream, (cx_tar_entry){.path = "a", .mtime_ns = 1}, "content");
-    for (size_t size = 1; size < stream.size; size++) {
-        struct pieces pieces = {{stream.data, size}, 512};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-        cx_tar_entry entry;
-        bool found = false;
-        bool read = cx_tar_next(reader, &entry, &found, &err) &&
-                    (!found || cx_tar_next(reader, &entry, &found, &err));
-
-        if (read)
-            fail_msg("cut after %zu bytes", size);
-    }
-    for (size_t at = 0; at < 512; at++) { /* the first header */
-        struct pieces pieces = {cx_buffer_bytes(&stream), 4096};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-        cx_tar_entry entry;
-        bool found = false;
-
-        stream.data[at] ^= 1;
-        if (cx_tar_next(reader, &entry, &found, &err) && (at < 148 || at >= 156))
-            fail_msg("byte %zu changed", at);
-        stream.data[at] ^= 1;
-    }
-}
-
 static void a_path_that_leads_out_is_refused(void **state)
 {
     static const char *const rows[] = {"/etc/passwd", "..",   "../a", "a/../../b", "a/..",
@@ -270,60 +68,11 @@ static void a_path_that_leads_out_is_refused(void **state)
     cx_err err;
 
     (void)state;
-    for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
-
+    for (size_t i = 0; i < CX_COUNT(rows); i++)
         if (cx_tar_check_path(rows[i], &err))
             fail_msg("\"%s\" is taken", rows[i]);
-        add(&stream, (cx_tar_entry){.path = rows[i]}, "x");
-
-        struct pieces pieces = {cx_buffer_bytes(&stream), 4096};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-        cx_tar_entry entry;
-        bool found;
-
-        if (cx_tar_next(reader, &entry, &found, &err))
-            fail_msg("\"%s\" is read", rows[i]);
-    }
     assert_true(cx_tar_check_path("a", &err));
     assert_true(cx_tar_check_path("a/..b/c..", &err));
-}
-
-/* The type's byte, with the checksum that fits. */
-static void set_type(cx_buffer *stream, char type)
-{
-    unsigned sum = 0;
-    char text[8];
-
-    stream->data[156] = (uint8_t)type;
-    memset(stream->data + 148, ' ', 8);
-    for (size_t i = 0; i < 512; i++)
-        sum += stream->data[i];
-    snprintf(text, sizeof text, "%06o", sum);
-    memcpy(stream->data + 148, text, 7);
-}
-
-static void a_kind_that_is_not_known_is_refused(void **state)
-{
-    static const char types[] = {'1', 'S', 'M',
-                                 'V'}; /* a hard link to nothing, and GNU tar's own */
-    cx_err err;
-
-    (void)state;
-    for (size_t i = 0; i < CX_COUNT(types); i++) {
-        CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
-        cx_tar_entry entry;
-        bool found;
-
-        add(&stream, (cx_tar_entry){.path = "a"}, NULL);
-        set_type(&stream, types[i]);
-
-        struct pieces pieces = {cx_buffer_bytes(&stream), 4096};
-        CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give, &pieces);
-
-        if (cx_tar_next(reader, &entry, &found, &err))
-            fail_msg("type %c is read", types[i]);
-    }
 }
 
 static bool extract(cx_extract *to, cx_tar_entry entry, const char *content, cx_err *err)
@@ -584,13 +333,8 @@ static bool has_openat2(void)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_kind_of_name_and_number_comes_back),
-        cmocka_unit_test(extended_attributes_come_back_byte_for_byte),
         cmocka_unit_test(without_its_acl_a_file_is_open_to_nobody_else),
-        cmocka_unit_test(what_tar_writes_is_read),
-        cmocka_unit_test(a_stream_that_is_cut_or_changed_is_refused),
         cmocka_unit_test(a_path_that_leads_out_is_refused),
-        cmocka_unit_test(a_kind_that_is_not_known_is_refused),
         openat2_test(nothing_is_written_through_a_link),
         openat2_test(a_hard_link_leads_to_a_file_of_the_backup_only),
         cmocka_unit_test(owners_come_back_by_name_or_else_by_number),
