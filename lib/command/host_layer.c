@@ -47,8 +47,8 @@ static bool add_listed_root(const cx_index_entry *entry, void *arg, cx_err *err)
 
     (void)err;
     if (strcmp(entry->component, cx_manifest_files) == 0 &&
-        cx_source_find_above(&search->layer->roots, entry->tar.path) == NULL)
-        add_root(search->source, entry->tar.path, search->layer);
+        cx_source_find_above(&search->layer->roots, entry->meta.path) == NULL)
+        add_root(search->source, entry->meta.path, search->layer);
     return true;
 }
 
@@ -149,10 +149,10 @@ struct link_search {
 static bool see_link(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     const struct link_search *search = arg;
-    const cx_tar_entry *link = &entry->tar;
+    const cx_file_entry *link = &entry->meta;
 
     (void)err;
-    if (link->kind != CX_TAR_LINK || !cx_source_is_below(search->root, link->path))
+    if (link->kind != CX_ENTRY_LINK || !cx_source_is_below(search->root, link->path))
         return true;
 
     const char *below = search->root + strlen(link->path);

@@ -148,12 +148,13 @@ struct probe {
 static bool probe_entry(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     const struct probe *probe = arg;
-    const char *glob = probe->view->source->glob, *path = entry->tar.path;
+    const char *glob = probe->view->source->glob, *path = entry->meta.path;
 
-    if (!cx_scope_names(glob, path) || !cx_host_view_takes(probe->view, probe->layer, probe->taken,
-                                                           entry->component, path, entry->tar.kind))
+    if (!cx_scope_names(glob, path) ||
+        !cx_host_view_takes(probe->view, probe->layer, probe->taken, entry->component, path,
+                            entry->meta.kind))
         return true;
-    probe->view->is_file = probe->view->used == 0 && entry->tar.kind != CX_TAR_FOLDER &&
+    probe->view->is_file = probe->view->used == 0 && entry->meta.kind != CX_ENTRY_FOLDER &&
                            glob != NULL && strcmp(glob, path) == 0;
     return cx_fail(err, CX_EXISTS, "found");
 }
@@ -233,16 +234,16 @@ static bool pass_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     const struct passing *passing = arg;
 
     return !cx_host_view_takes(passing->view, passing->layer, passing->taken, entry->component,
-                               entry->tar.path, entry->tar.kind) ||
+                               entry->meta.path, entry->meta.kind) ||
            passing->each(entry, passing->arg, err);
 }
 
 /* Tells whether the entry is a directory on the way to a path that only an earlier backup has. A restore makes it as it was. */
 static bool is_way_of_stand_in(const cx_host_view *view, const cx_host_layer *layer,
-                               const char *path, cx_tar_kind kind)
+                               const char *path, cx_entry_kind kind)
 {
     return layer->fills != NULL && layer == view->main && view->used == 1 &&
-           kind == CX_TAR_FOLDER && cx_source_is_below(layer->top, path);
+           kind == CX_ENTRY_FOLDER && cx_source_is_below(layer->top, path);
 }
 
 /* ---- public */
@@ -255,7 +256,7 @@ void cx_host_view_prepare(cx_host_view *view, cx_host_layer *layer)
 }
 
 bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
-                        const char *component, const char *path, cx_tar_kind kind)
+                        const char *component, const char *path, cx_entry_kind kind)
 {
     if (!view->is_of_host &&
         (view->missing_count == 0 || strcmp(component, cx_manifest_files) != 0))
@@ -271,8 +272,8 @@ bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
     if (view->missing_count > 0 && !cx_host_view_admits(view, layer, taken, path, kind))
         return false;
     for (const cx_host_layer *newer = view->layers; newer < layer; newer++)
-        if (cx_host_layer_decides(newer, path, kind == CX_TAR_FOLDER)) {
-            layer->overruled += !newer->is_described && kind != CX_TAR_FOLDER &&
+        if (cx_host_layer_decides(newer, path, kind == CX_ENTRY_FOLDER)) {
+            layer->overruled += !newer->is_described && kind != CX_ENTRY_FOLDER &&
                                 cx_scope_names(view->source->glob, path);
             return false;
         }
@@ -288,7 +289,7 @@ bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
     if (cx_host_find_above(view->missing_paths, path) != NULL) {
         view->found = view->found ?: cx_map_open();
         cx_map_put(view->found, path, view);
-        cx_map_put(taken, path, kind == CX_TAR_FOLDER ? (void *)layer : view);
+        cx_map_put(taken, path, kind == CX_ENTRY_FOLDER ? (void *)layer : view);
     }
     return true;
 }

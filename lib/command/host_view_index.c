@@ -10,7 +10,7 @@ static void keep_linked_files(cx_content_index *own, bool *is_taken)
     CX_AUTO(cx_map_close) cx_map *dropped = cx_map_open();
 
     for (size_t i = 0; i < own->count; i++)
-        if (!is_taken[i] && own->entries[i].kind == CX_TAR_FILE)
+        if (!is_taken[i] && own->entries[i].kind == CX_ENTRY_FILE)
             cx_map_put(dropped, own->entries[i].path, &own->entries[i]);
     for (size_t i = 0; i < own->count; i++) {
         cx_content_entry *link = &own->entries[i];

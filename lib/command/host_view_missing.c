@@ -71,14 +71,14 @@ struct look {
 static bool see_entry(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     const struct look *look = arg;
-    const char *path = entry->tar.path;
+    const char *path = entry->meta.path;
     cx_host_missing *missing = strcmp(entry->component, cx_manifest_files) == 0
                                    ? cx_host_find_above(look->asked, path)
                                    : NULL;
 
     (void)err;
     if (missing == NULL || missing->from != NULL ||
-        (look->layer->is_unsure && entry->tar.kind == CX_TAR_FOLDER) ||
+        (look->layer->is_unsure && entry->meta.kind == CX_ENTRY_FOLDER) ||
         (is_asked_in_part(look->source, missing->path) &&
          !cx_source_is_below(path, look->source->glob)))
         return true;
@@ -319,10 +319,11 @@ void cx_host_view_add_stand_ins(cx_host_view *view)
 }
 
 bool cx_host_view_admits(const cx_host_view *view, const cx_host_layer *layer, const cx_map *taken,
-                         const char *path, cx_tar_kind kind)
+                         const char *path, cx_entry_kind kind)
 {
     /* An empty mount point does not have the owner and the mode of its disk. */
-    if (kind == CX_TAR_FOLDER && layer->missing != NULL && cx_map_get(layer->missing, path) != NULL)
+    if (kind == CX_ENTRY_FOLDER && layer->missing != NULL &&
+        cx_map_get(layer->missing, path) != NULL)
         for (const cx_host_layer *older = layer + 1; older < view->layers + view->count; older++)
             if (older->fills != NULL && cx_map_get(older->fills, path) != NULL &&
                 strcmp(older->name, layer->name) == 0)

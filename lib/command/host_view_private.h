@@ -6,7 +6,7 @@
 /* Tells whether the view takes an entry from this layer. A pass goes through the layers in their order, with one map `taken`,
  * which is empty at first. */
 bool cx_host_view_takes(cx_host_view *view, cx_host_layer *layer, cx_map *taken,
-                        const char *component, const char *path, cx_tar_kind kind);
+                        const char *component, const char *path, cx_entry_kind kind);
 /* Reads the rules of a layer, so that it can be asked what it covers. */
 void cx_host_view_prepare(cx_host_view *view, cx_host_layer *layer);
 /* Appends the layers that stand in for what the view's layers could not read. */
@@ -16,7 +16,7 @@ void cx_host_view_complete(cx_host_view *view);
 /* Tells whether an entry fits between a backup and those that stand in for it. In `taken`, an entry that is no directory and is
  * within a missing path has the view as its value. */
 bool cx_host_view_admits(const cx_host_view *view, const cx_host_layer *layer, const cx_map *taken,
-                         const char *path, cx_tar_kind kind);
+                         const char *path, cx_entry_kind kind);
 void cx_host_view_remark_missing(const cx_host_view *view);
 /* Lists a backup until `find` fails with EXISTS, which sets *is_found. A path that may be in a damaged directory of the component
  * (NULL: of any) counts as found, too: an older backup must not stand in for it unnoticed. */

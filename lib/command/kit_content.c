@@ -27,13 +27,13 @@ static bool give_once(void *arg, cx_bytes *piece, cx_err *err)
 static bool read_files(cx_bytes stream, cx_kit_content *kit, cx_err *err)
 {
     CX_AUTO(cx_tar_close) cx_tar_reader *tar = cx_tar_open(give_once, &stream);
-    cx_tar_entry entry;
+    cx_file_entry entry;
     bool found = false;
 
     while (cx_tar_next(tar, &entry, &found, err)) {
         if (!found)
             return true;
-        if (entry.kind != CX_TAR_FILE)
+        if (entry.kind != CX_ENTRY_FILE)
             continue;
         if (cx_kit_find(kit, entry.path) != NULL)
             return cx_fail(err, CX_CORRUPT, "the kit has %s twice", entry.path);

@@ -76,8 +76,8 @@ static bool match_entry(const cx_index_entry *entry, void *arg, cx_err *err)
 
     if (search->skips_files && strcmp(entry->component, cx_manifest_files) == 0)
         return true;
-    if (cx_scope_names(search->path, entry->tar.path))
-        search->match = strcmp(search->path, entry->tar.path) == 0 ? MATCH_WHOLE : MATCH_PART;
+    if (cx_scope_names(search->path, entry->meta.path))
+        search->match = strcmp(search->path, entry->meta.path) == 0 ? MATCH_WHOLE : MATCH_PART;
     return search->match != MATCH_WHOLE || cx_fail(err, CX_EXISTS, "found");
 }
 

@@ -16,7 +16,7 @@ static void check_content(const cx_kit_content *kit)
         const cx_kit_file *file = &kit->files[i];
 
         /* Of two files with one name, the digest would cover only the first. */
-        if (!cx_tar_check_path(file->path, &err) || (file->mode & ~0700u) != 0 ||
+        if (!cx_entry_check_path(file->path, &err) || (file->mode & ~0700u) != 0 ||
             cx_kit_find(kit, file->path) != file)
             abort();
     }
@@ -44,7 +44,7 @@ static void add_file(const char *path, cx_bytes content, cx_tar_writer *tar)
 {
     cx_err err;
 
-    if (!cx_tar_add(tar, &(cx_tar_entry){.path = path, .mode = 0600}, content, &err))
+    if (!cx_tar_add(tar, &(cx_file_entry){.path = path, .mode = 0600}, content, &err))
         abort();
 }
 

@@ -8,7 +8,7 @@
 static bool rewrite(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     (void)err;
-    if (entry->tar.path[0] == '/' || strncmp(entry->tar.path, "../", 3) == 0)
+    if (entry->meta.path[0] == '/' || strncmp(entry->meta.path, "../", 3) == 0)
         abort();
     cx_index_add(entry, arg);
     return true;

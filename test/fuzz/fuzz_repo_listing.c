@@ -12,11 +12,11 @@ static void write_again(const cx_listed *listed)
     cx_err err;
 
     cx_listing_add_attributes(&listed->attributes, &attributes);
-    cx_listing_begin(&listed->tar, listed->sha256, cx_buffer_bytes(&attributes), &line);
-    cx_listing_end(listed->tar.kind, (const void *)listed->ids.data,
+    cx_listing_begin(&listed->meta, listed->sha256, cx_buffer_bytes(&attributes), &line);
+    cx_listing_end(listed->meta.kind, (const void *)listed->ids.data,
                    listed->ids.size / sizeof(cx_piece_id), listed->are_lists, &line);
     if (!cx_listing_read(&(char *){(char *)line.data}, &again, &err) ||
-        strcmp(again.tar.path, listed->tar.path) != 0 ||
+        strcmp(again.meta.path, listed->meta.path) != 0 ||
         !cx_bytes_equal(cx_buffer_bytes(&again.ids), cx_buffer_bytes(&listed->ids)))
         abort();
 }
@@ -33,8 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         ids.size / sizeof(cx_piece_id) * (2 * sizeof(cx_piece_id) + 1) != size)
         abort();
     for (char *at = text; cx_listing_read(&at, &listed, &err);) {
-        if (listed.tar.path[0] == '/' || strncmp(listed.tar.path, "../", 3) == 0 ||
-            strstr(listed.tar.path, "/../") != NULL)
+        if (listed.meta.path[0] == '/' || strncmp(listed.meta.path, "../", 3) == 0 ||
+            strstr(listed.meta.path, "/../") != NULL)
             abort();
         write_again(&listed);
     }

@@ -130,7 +130,7 @@ static void the_index_of_a_file_of_a_hundred_gigabytes_is_read(void **state)
 
     (void)state;
     cx_index_add(&(cx_index_entry){.component = "files",
-                                   .tar = {.kind = CX_TAR_FILE, .path = "disk.img"},
+                                   .meta = {.kind = CX_ENTRY_FILE, .path = "disk.img"},
                                    .segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])(uintptr_t)ids,
                                    .segment_count = COUNT},
                  &lines);
@@ -226,7 +226,7 @@ static void the_longest_names_make_an_id(void **state)
 struct collected {
     size_t count;
     char *path, *target;
-    cx_tar_entry tar;
+    cx_file_entry meta;
     uint8_t sha256[32];
     size_t segments;
 };
@@ -239,9 +239,9 @@ static bool collect(const cx_index_entry *entry, void *arg, cx_err *err)
     cx_free(&collected->path);
     cx_free(&collected->target);
     collected->count++;
-    collected->path = cx_strdup(entry->tar.path);
-    collected->target = cx_strdup(entry->tar.target);
-    collected->tar = entry->tar;
+    collected->path = cx_strdup(entry->meta.path);
+    collected->target = cx_strdup(entry->meta.target);
+    collected->meta = entry->meta;
     collected->segments = entry->segment_count;
     memcpy(collected->sha256, entry->sha256, 32);
     return true;
@@ -270,15 +270,15 @@ static void an_entry_of_the_index_comes_back_whatever_its_name(void **state)
         struct collected collected = {0};
         cx_index_entry entry = {
             .component = "agent_state",
-            .tar = {.kind = i % 2 == 0 ? CX_TAR_FILE : CX_TAR_LINK,
-                    .path = names[i],
-                    .target = names[i],
-                    .mode = 0640,
-                    .uid = 7,
-                    .user = "caf\xc3\xa9",
-                    .size = 12,
-                    .mtime_seconds = 1763863200,
-                    .mtime_ns = 999999999},
+            .meta = {.kind = i % 2 == 0 ? CX_ENTRY_FILE : CX_ENTRY_LINK,
+                     .path = names[i],
+                     .target = names[i],
+                     .mode = 0640,
+                     .uid = 7,
+                     .user = "caf\xc3\xa9",
+                     .size = 12,
+                     .mtime_seconds = 1763863200,
+                     .mtime_ns = 999999999},
             .sha256 = {9},
             .segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])segments,
             .segment_count = 2,
@@ -290,12 +290,12 @@ static void an_entry_of_the_index_comes_back_whatever_its_name(void **state)
             fail_msg("name %zu: %s", i, err.message);
         assert_int_equal(collected.count, 1);
         assert_string_equal(collected.path, names[i]);
-        if (entry.tar.kind == CX_TAR_LINK)
+        if (entry.meta.kind == CX_ENTRY_LINK)
             assert_string_equal(collected.target, names[i]);
         else
             assert_memory_equal(collected.sha256, entry.sha256, 32);
-        assert_int_equal(collected.tar.mtime_seconds, 1763863200);
-        assert_int_equal(collected.tar.mtime_ns, 999999999);
+        assert_int_equal(collected.meta.mtime_seconds, 1763863200);
+        assert_int_equal(collected.meta.mtime_ns, 999999999);
         assert_int_equal(collected.segments, 2);
         cx_free(&collected.path);
         cx_free(&collected.target);
@@ -361,15 +361,15 @@ static void the_usual_line_of_an_index_means_what_its_json_says(void **state)
     CX_AUTO(cx_buffer_free) cx_buffer line = {0};
     cx_index_entry entry = {
         .component = "files",
-        .tar = {.path = "a/b",
-                .mode = 04750,
-                .uid = UINT32_MAX,
-                .gid = 10,
-                .user = "u",
-                .group = "g",
-                .size = INT64_MAX,
-                .mtime_seconds = -1,
-                .mtime_ns = 999999999},
+        .meta = {.path = "a/b",
+                 .mode = 04750,
+                 .uid = UINT32_MAX,
+                 .gid = 10,
+                 .user = "u",
+                 .group = "g",
+                 .size = INT64_MAX,
+                 .mtime_seconds = -1,
+                 .mtime_ns = 999999999},
         .sha256 = {0xcd},
         .segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])segment,
         .segment_count = 1,

@@ -69,13 +69,13 @@ static void a_path_that_leads_out_is_refused(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++)
-        if (cx_tar_check_path(rows[i], &err))
+        if (cx_entry_check_path(rows[i], &err))
             fail_msg("\"%s\" is taken", rows[i]);
-    assert_true(cx_tar_check_path("a", &err));
-    assert_true(cx_tar_check_path("a/..b/c..", &err));
+    assert_true(cx_entry_check_path("a", &err));
+    assert_true(cx_entry_check_path("a/..b/c..", &err));
 }
 
-static bool extract(cx_extract *to, cx_tar_entry entry, const char *content, cx_err *err)
+static bool extract(cx_extract *to, cx_file_entry entry, const char *content, cx_err *err)
 {
     return cx_extract_begin(to, &entry, err) &&
            (content == NULL || cx_extract_data(to, cx_bytes_of(content), err)) &&
@@ -94,19 +94,19 @@ static void nothing_is_written_through_a_link(void **state)
     (void)state;
     assert_true(cx_replace(victim, 0644, cx_bytes_of("as it was"), &err));
     assert_true(cx_extract_open(folder, &to, &err));
-    assert_true(extract(to, (cx_tar_entry){.kind = CX_TAR_LINK, .path = "out", .target = outside},
+    assert_true(extract(
+        to, (cx_file_entry){.kind = CX_ENTRY_LINK, .path = "out", .target = outside}, NULL, &err));
+    assert_true(extract(
+        to, (cx_file_entry){.kind = CX_ENTRY_LINK, .path = "file", .target = victim}, NULL, &err));
+    assert_true(extract(to, (cx_file_entry){.kind = CX_ENTRY_LINK, .path = "in", .target = "."},
                         NULL, &err));
-    assert_true(extract(to, (cx_tar_entry){.kind = CX_TAR_LINK, .path = "file", .target = victim},
-                        NULL, &err));
-    assert_true(
-        extract(to, (cx_tar_entry){.kind = CX_TAR_LINK, .path = "in", .target = "."}, NULL, &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "out/victim", .mode = 0644}, "x", &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "out/new/deep", .mode = 0644}, "x", &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "in/new", .mode = 0644}, "x", &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "file", .mode = 0644}, "x", &err));
-    assert_false(extract(to, (cx_tar_entry){.kind = CX_TAR_FOLDER, .path = "out", .mode = 0777},
+    assert_false(extract(to, (cx_file_entry){.path = "out/victim", .mode = 0644}, "x", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "out/new/deep", .mode = 0644}, "x", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "in/new", .mode = 0644}, "x", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "file", .mode = 0644}, "x", &err));
+    assert_false(extract(to, (cx_file_entry){.kind = CX_ENTRY_FOLDER, .path = "out", .mode = 0777},
                          NULL, &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "../victim", .mode = 0644}, "x", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "../victim", .mode = 0644}, "x", &err));
     assert_true(cx_read_file(victim, 100, &content, &err));
     assert_string_equal((const char *)content.data, "as it was");
 }
@@ -126,20 +126,22 @@ static void a_hard_link_leads_to_a_file_of_the_backup_only(void **state)
     (void)state;
     assert_true(cx_replace(victim, 0644, cx_bytes_of("as it was"), &err));
     assert_true(cx_extract_open(folder, &to, &err));
-    assert_true(extract(to, (cx_tar_entry){.path = "file", .mode = 0644}, "x", &err));
-    assert_true(extract(to, (cx_tar_entry){.kind = CX_TAR_FOLDER, .path = "folder", .mode = 0755},
-                        NULL, &err));
-    assert_true(extract(to, (cx_tar_entry){.kind = CX_TAR_LINK, .path = "out", .target = outside},
-                        NULL, &err));
-    assert_true(extract(to, (cx_tar_entry){.kind = CX_TAR_LINK, .path = "link", .target = victim},
-                        NULL, &err));
-    for (size_t i = 0; i < CX_COUNT(targets); i++)
-        if (extract(to,
-                    (cx_tar_entry){.kind = CX_TAR_HARD_LINK, .path = "new", .target = targets[i]},
-                    NULL, &err))
-            fail_msg("\"%s\"", targets[i]);
+    assert_true(extract(to, (cx_file_entry){.path = "file", .mode = 0644}, "x", &err));
     assert_true(extract(
-        to, (cx_tar_entry){.kind = CX_TAR_HARD_LINK, .path = "new", .target = "file"}, NULL, &err));
+        to, (cx_file_entry){.kind = CX_ENTRY_FOLDER, .path = "folder", .mode = 0755}, NULL, &err));
+    assert_true(extract(
+        to, (cx_file_entry){.kind = CX_ENTRY_LINK, .path = "out", .target = outside}, NULL, &err));
+    assert_true(extract(
+        to, (cx_file_entry){.kind = CX_ENTRY_LINK, .path = "link", .target = victim}, NULL, &err));
+    for (size_t i = 0; i < CX_COUNT(targets); i++)
+        if (extract(
+                to,
+                (cx_file_entry){.kind = CX_ENTRY_HARD_LINK, .path = "new", .target = targets[i]},
+                NULL, &err))
+            fail_msg("\"%s\"", targets[i]);
+    assert_true(
+        extract(to, (cx_file_entry){.kind = CX_ENTRY_HARD_LINK, .path = "new", .target = "file"},
+                NULL, &err));
     assert_int_equal(stat(file, &info), 0);
     assert_int_equal(info.st_nlink, 2);
     assert_int_equal(stat(victim, &info), 0);
@@ -151,7 +153,7 @@ static void owners_come_back_by_name_or_else_by_number(void **state)
 {
     CX_AUTO(remove_folder) char *folder = make_folder();
     CX_AUTO(cx_extract_close) cx_extract *to = NULL;
-    cx_tar_entry entry = {.path = "file", .uid = 1234, .gid = 4321};
+    cx_file_entry entry = {.path = "file", .uid = 1234, .gid = 4321};
     struct folder chosen;
     cx_err err;
 
@@ -171,7 +173,7 @@ static void owners_come_back_by_name_or_else_by_number(void **state)
 
 static void a_device_comes_from_a_trusted_backup_only(void **state)
 {
-    const cx_tar_entry device = {.kind = CX_TAR_BLOCK_DEVICE, .path = "disk", .device_major = 8};
+    const cx_file_entry device = {.kind = CX_ENTRY_BLOCK_DEVICE, .path = "disk", .device_major = 8};
     CX_AUTO(remove_folder) char *folder = make_folder();
     CX_AUTO(cx_free) char *path = cx_path_join(folder, "disk");
     CX_AUTO(cx_extract_close) cx_extract *to = NULL;
@@ -198,7 +200,7 @@ static void zeros_of_a_file_with_holes_take_no_room(void **state)
     (void)state;
     content[5000] = content[300000] = 1;
     assert_true(cx_extract_open(folder, &to, &err));
-    assert_true(cx_extract_begin(to, &(cx_tar_entry){.path = "file", .is_sparse = true}, &err));
+    assert_true(cx_extract_begin(to, &(cx_file_entry){.path = "file", .is_sparse = true}, &err));
     for (size_t at = 0, size; at < SIZE; at += size) { /* pieces that end anywhere */
         size = SIZE - at < 70001 ? SIZE - at : 70001;
         assert_true(cx_extract_data(to, (cx_bytes){content + at, size}, &err));
@@ -220,20 +222,20 @@ static void what_is_there_is_not_overwritten(void **state)
 
     (void)state;
     assert_true(cx_extract_open(folder, &to, &err));
-    assert_true(extract(to, (cx_tar_entry){.path = "a", .mode = 0644}, "first", &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "a", .mode = 0644}, "second", &err));
-    assert_false(extract(to, (cx_tar_entry){.path = "a/b", .mode = 0644}, "below", &err));
+    assert_true(extract(to, (cx_file_entry){.path = "a", .mode = 0644}, "first", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "a", .mode = 0644}, "second", &err));
+    assert_false(extract(to, (cx_file_entry){.path = "a/b", .mode = 0644}, "below", &err));
 }
 
 static bool add_small(cx_extract *to, int number, cx_err *err)
 {
     static const mode_t modes[] = {0644, 0644, 0644, 0666, 0666, 0400};
     CX_AUTO(cx_free) char *path = cx_format("%d/%d", number / 100, number);
-    const cx_tar_entry entry = {.path = path,
-                                .mode = modes[number % 6],
-                                .uid = (int64_t)(number % 7 == 0),
-                                .size = (int64_t)strlen(path),
-                                .mtime_seconds = number};
+    const cx_file_entry entry = {.path = path,
+                                 .mode = modes[number % 6],
+                                 .uid = (int64_t)(number % 7 == 0),
+                                 .size = (int64_t)strlen(path),
+                                 .mtime_seconds = number};
 
     return cx_extract_begin(to, &entry, err) && cx_extract_data(to, cx_bytes_of(path), err) &&
            cx_extract_end(to, err);
@@ -253,9 +255,9 @@ static void threads_make_each_file_as_its_entry_says_and_only_once(void **state)
     cx_extract_trust(to);
     for (int i = 0; i < COUNT; i++)
         assert_true(add_small(to, i, &err));
-    assert_true(
-        extract(to, (cx_tar_entry){.kind = CX_TAR_HARD_LINK, .path = "second", .target = "14/1499"},
-                NULL, &err));
+    assert_true(extract(
+        to, (cx_file_entry){.kind = CX_ENTRY_HARD_LINK, .path = "second", .target = "14/1499"},
+        NULL, &err));
     for (int i = 0; i < COUNT; i++) {
         CX_AUTO(cx_free) char *path = cx_format("%s/%d/%d", folder, i / 100, i);
         CX_AUTO(cx_buffer_free) cx_buffer content = {0};
@@ -287,20 +289,20 @@ static void modes_and_times_are_those_of_the_entries(void **state)
     (void)state;
     assert_true(cx_extract_open(folder, &to, &err));
     assert_true(extract(to,
-                        (cx_tar_entry){.kind = CX_TAR_FOLDER,
-                                       .path = "sub",
-                                       .mode = 0510,
-                                       .uid = getuid(),
-                                       .gid = getgid(),
-                                       .mtime_seconds = 1000},
+                        (cx_file_entry){.kind = CX_ENTRY_FOLDER,
+                                        .path = "sub",
+                                        .mode = 0510,
+                                        .uid = getuid(),
+                                        .gid = getgid(),
+                                        .mtime_seconds = 1000},
                         NULL, &err));
     assert_true(extract(to,
-                        (cx_tar_entry){.path = "sub/file",
-                                       .mode = 0404,
-                                       .uid = getuid(),
-                                       .gid = getgid(),
-                                       .mtime_seconds = 2000,
-                                       .mtime_ns = 123456789},
+                        (cx_file_entry){.path = "sub/file",
+                                        .mode = 0404,
+                                        .uid = getuid(),
+                                        .gid = getgid(),
+                                        .mtime_seconds = 2000,
+                                        .mtime_ns = 123456789},
                         "x", &err));
     assert_true(cx_extract_finish(to, &err));
     assert_int_equal(stat(sub, &info), 0);

@@ -150,16 +150,16 @@ static void an_entry_of_a_listing_comes_back_whatever_its_name(void **state)
     cx_err err;
 
     (void)state;
-    for (size_t i = 0; i < CX_COUNT(names) * (CX_TAR_BLOCK_DEVICE + 1); i++) {
+    for (size_t i = 0; i < CX_COUNT(names) * (CX_ENTRY_BLOCK_DEVICE + 1); i++) {
         const char *name = names[i % CX_COUNT(names)];
-        const cx_tar_entry entry = {.kind = (cx_tar_kind)(i / CX_COUNT(names)),
-                                    .path = name,
-                                    .target = name,
-                                    .user = name,
-                                    .mode = 04750,
-                                    .uid = UINT32_MAX,
-                                    .mtime_seconds = -1,
-                                    .device_minor = 7};
+        const cx_file_entry entry = {.kind = (cx_entry_kind)(i / CX_COUNT(names)),
+                                     .path = name,
+                                     .target = name,
+                                     .user = name,
+                                     .mode = 04750,
+                                     .uid = UINT32_MAX,
+                                     .mtime_seconds = -1,
+                                     .device_minor = 7};
         CX_AUTO(cx_buffer_free) cx_buffer line = {0};
         char *text;
 
@@ -168,13 +168,13 @@ static void an_entry_of_a_listing_comes_back_whatever_its_name(void **state)
         text = (char *)line.data;
         assert_true(cx_listing_read(&text, &listed, &err));
         assert_ptr_equal(text, line.data + line.size);
-        assert_string_equal(listed.tar.path, name);
-        assert_string_equal(listed.tar.user, name);
-        assert_true(listed.tar.kind == entry.kind && listed.tar.mode == entry.mode &&
-                    listed.tar.uid == entry.uid && listed.tar.mtime_seconds == -1);
-        if (entry.kind == CX_TAR_LINK || entry.kind == CX_TAR_HARD_LINK)
-            assert_string_equal(listed.tar.target, name);
-        assert_int_equal(listed.ids.size, entry.kind <= CX_TAR_FOLDER ? sizeof ids : 0);
+        assert_string_equal(listed.meta.path, name);
+        assert_string_equal(listed.meta.user, name);
+        assert_true(listed.meta.kind == entry.kind && listed.meta.mode == entry.mode &&
+                    listed.meta.uid == entry.uid && listed.meta.mtime_seconds == -1);
+        if (entry.kind == CX_ENTRY_LINK || entry.kind == CX_ENTRY_HARD_LINK)
+            assert_string_equal(listed.meta.target, name);
+        assert_int_equal(listed.ids.size, entry.kind <= CX_ENTRY_FOLDER ? sizeof ids : 0);
     }
 }
 

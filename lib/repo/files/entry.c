@@ -4,11 +4,11 @@
 
 enum { PART_MAX = 255 };
 
-bool cx_tar_check_path(const char *path, cx_err *err)
+bool cx_entry_check_path(const char *path, cx_err *err)
 {
-    size_t size = strnlen(path, CX_TAR_PATH_MAX + 1);
+    size_t size = strnlen(path, CX_ENTRY_PATH_MAX + 1);
 
-    if (size == 0 || size > CX_TAR_PATH_MAX)
+    if (size == 0 || size > CX_ENTRY_PATH_MAX)
         return cx_fail(err, CX_INVALID, "the path of an entry has %s",
                        size == 0 ? "no byte" : "too many bytes");
     for (const char *part = path; part != NULL; part = strchr(part, '/')) {

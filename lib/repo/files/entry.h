@@ -6,20 +6,20 @@
 #include "base/err.h"
 #include "repo/files/attributes.h"
 
-enum { CX_TAR_PATH_MAX = 4096 };
+enum { CX_ENTRY_PATH_MAX = 4096 };
 
-typedef enum cx_tar_kind {
-    CX_TAR_FILE,
-    CX_TAR_FOLDER,
-    CX_TAR_LINK,
-    CX_TAR_HARD_LINK, /* another name of a file that came before */
-    CX_TAR_PIPE,
-    CX_TAR_CHARACTER_DEVICE,
-    CX_TAR_BLOCK_DEVICE,
-} cx_tar_kind;
+typedef enum cx_entry_kind {
+    CX_ENTRY_FILE,
+    CX_ENTRY_FOLDER,
+    CX_ENTRY_LINK,
+    CX_ENTRY_HARD_LINK, /* another name of a file that came before */
+    CX_ENTRY_PIPE,
+    CX_ENTRY_CHARACTER_DEVICE,
+    CX_ENTRY_BLOCK_DEVICE,
+} cx_entry_kind;
 
-typedef struct cx_tar_entry {
-    cx_tar_kind kind;
+typedef struct cx_file_entry {
+    cx_entry_kind kind;
     const char *path;   /* relative; a folder's without its slash */
     const char *target; /* of a link; of a hard link: the path of the file */
     mode_t mode;        /* permission bits */
@@ -35,8 +35,8 @@ typedef struct cx_tar_entry {
     bool has_holes;   /* among its pieces; its digest is then not the content's (see cx_hole_id) */
     bool has_changed; /* while it was read, so its content may mix two states */
     const char *databases; /* of a dump: see repo/format/dump_list.h; NULL: no list */
-} cx_tar_entry;
+} cx_file_entry;
 
 /* A path that can't leave the folder it is restored into: relative, no empty, "." or ".." part, no
  * part above 255 bytes. INVALID else. */
-CX_MUST_CHECK bool cx_tar_check_path(const char *path, cx_err *err);
+CX_MUST_CHECK bool cx_entry_check_path(const char *path, cx_err *err);

@@ -11,7 +11,7 @@ enum {
 
 typedef struct cx_fault {
     const char *component; /* borrowed; may be NULL */
-    char *path;            /* as in the backup's tar stream */
+    char *path;            /* as in the backup */
     cx_err error;
 } cx_fault;
 

@@ -8,12 +8,12 @@
 #include <archive_entry.h>
 
 static const mode_t types[] = {
-    [CX_TAR_FILE] = AE_IFREG,
-    [CX_TAR_FOLDER] = AE_IFDIR,
-    [CX_TAR_LINK] = AE_IFLNK,
-    [CX_TAR_PIPE] = AE_IFIFO,
-    [CX_TAR_CHARACTER_DEVICE] = AE_IFCHR,
-    [CX_TAR_BLOCK_DEVICE] = AE_IFBLK,
+    [CX_ENTRY_FILE] = AE_IFREG,
+    [CX_ENTRY_FOLDER] = AE_IFDIR,
+    [CX_ENTRY_LINK] = AE_IFLNK,
+    [CX_ENTRY_PIPE] = AE_IFIFO,
+    [CX_ENTRY_CHARACTER_DEVICE] = AE_IFCHR,
+    [CX_ENTRY_BLOCK_DEVICE] = AE_IFBLK,
 };
 
 /* ---- writing */
@@ -41,7 +41,7 @@ cx_tar_writer *cx_tar_begin(cx_buffer *stream)
     return writer;
 }
 
-bool cx_tar_add(cx_tar_writer *writer, const cx_tar_entry *entry, cx_bytes content, cx_err *err)
+bool cx_tar_add(cx_tar_writer *writer, const cx_file_entry *entry, cx_bytes content, cx_err *err)
 {
     struct archive_entry *header = archive_entry_new();
     bool is_written;
@@ -134,14 +134,14 @@ static void read_attributes(struct archive_entry *header, cx_attributes *to)
     }
 }
 
-static cx_tar_kind find_kind(struct archive_entry *header)
+static cx_entry_kind find_kind(struct archive_entry *header)
 {
     if (archive_entry_hardlink(header) != NULL)
-        return CX_TAR_HARD_LINK;
+        return CX_ENTRY_HARD_LINK;
     for (size_t kind = 0; kind < CX_COUNT(types); kind++)
         if (types[kind] != 0 && types[kind] == archive_entry_filetype(header))
-            return (cx_tar_kind)kind;
-    return CX_TAR_FILE;
+            return (cx_entry_kind)kind;
+    return CX_ENTRY_FILE;
 }
 
 static const char *text_or_null(const char *text)
@@ -149,17 +149,17 @@ static const char *text_or_null(const char *text)
     return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
-static bool read_entry(cx_tar_reader *reader, struct archive_entry *header, cx_tar_entry *entry,
+static bool read_entry(cx_tar_reader *reader, struct archive_entry *header, cx_file_entry *entry,
                        cx_err *err)
 {
-    const cx_tar_kind kind = find_kind(header);
+    const cx_entry_kind kind = find_kind(header);
     const char *path = archive_entry_pathname(header) ?: "";
 
     cx_free(&reader->path);
     reader->path = cx_strndup(path, strlen(path) - cx_ends_with(path, "/"));
-    reader->content_left = kind == CX_TAR_FILE ? archive_entry_size(header) : 0;
+    reader->content_left = kind == CX_ENTRY_FILE ? archive_entry_size(header) : 0;
     read_attributes(header, &reader->attributes);
-    *entry = (cx_tar_entry){
+    *entry = (cx_file_entry){
         .kind = kind,
         .path = reader->path,
         .target = text_or_null(archive_entry_hardlink(header) ?: archive_entry_symlink(header)),
@@ -180,10 +180,10 @@ static bool read_entry(cx_tar_reader *reader, struct archive_entry *header, cx_t
         entry->mtime_seconds--;
         entry->mtime_ns = 1000000000 - entry->mtime_ns;
     }
-    if (kind == CX_TAR_LINK && entry->target == NULL)
+    if (kind == CX_ENTRY_LINK && entry->target == NULL)
         return cx_fail(err, CX_CORRUPT, "tar stream: the link %.100s has no target", path);
-    return cx_tar_check_path(entry->path, err) &&
-           (kind != CX_TAR_HARD_LINK || cx_tar_check_path(entry->target ?: "", err));
+    return cx_entry_check_path(entry->path, err) &&
+           (kind != CX_ENTRY_HARD_LINK || cx_entry_check_path(entry->target ?: "", err));
 }
 
 cx_tar_reader *cx_tar_open(cx_tar_fill *fill, void *arg)
@@ -205,7 +205,7 @@ void cx_tar_close(cx_tar_reader **owner)
     cx_attributes_free(&reader->attributes);
 }
 
-bool cx_tar_next(cx_tar_reader *reader, cx_tar_entry *entry, bool *found, cx_err *err)
+bool cx_tar_next(cx_tar_reader *reader, cx_file_entry *entry, bool *found, cx_err *err)
 {
     struct archive_entry *header = NULL;
     const int status = reader->archive != NULL || start_reading(reader)

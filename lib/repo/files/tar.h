@@ -10,7 +10,7 @@ typedef struct cx_tar_writer cx_tar_writer;
 /* Appends to the stream, in the format of GNU tar, which keeps a name as bytes. */
 cx_tar_writer *cx_tar_begin(cx_buffer *stream);
 /* Adds a file, directory or link with its mode and the seconds of its time. It belongs to root. */
-CX_MUST_CHECK bool cx_tar_add(cx_tar_writer *writer, const cx_tar_entry *entry, cx_bytes content,
+CX_MUST_CHECK bool cx_tar_add(cx_tar_writer *writer, const cx_file_entry *entry, cx_bytes content,
                               cx_err *err);
 /* Completes the stream, which must still exist. */
 void cx_tar_end(cx_tar_writer **owner);
@@ -24,7 +24,7 @@ cx_tar_reader *cx_tar_open(cx_tar_fill *fill, void *arg);
 void cx_tar_close(cx_tar_reader **owner);
 /* The next entry, its path checked; content that was not taken is skipped. The texts live until the
  * next call. *found is false at the end of the stream. CORRUPT, INVALID, or the error of `fill`. */
-CX_MUST_CHECK bool cx_tar_next(cx_tar_reader *reader, cx_tar_entry *entry, bool *found,
+CX_MUST_CHECK bool cx_tar_next(cx_tar_reader *reader, cx_file_entry *entry, bool *found,
                                cx_err *err);
 /* The next piece of the entry's content, empty at its end. */
 CX_MUST_CHECK bool cx_tar_content(cx_tar_reader *reader, cx_bytes *piece, cx_err *err);

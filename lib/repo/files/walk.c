@@ -42,25 +42,25 @@ cx_file_identity cx_identity_from(const struct stat *info)
     };
 }
 
-mode_t cx_walk_type(cx_tar_kind kind)
+mode_t cx_walk_type(cx_entry_kind kind)
 {
     switch (kind) {
-    case CX_TAR_FILE:
-    case CX_TAR_HARD_LINK: return S_IFREG;
-    case CX_TAR_FOLDER: return S_IFDIR;
-    case CX_TAR_LINK: return S_IFLNK;
-    case CX_TAR_PIPE: return S_IFIFO;
-    case CX_TAR_CHARACTER_DEVICE: return S_IFCHR;
-    case CX_TAR_BLOCK_DEVICE: return S_IFBLK;
+    case CX_ENTRY_FILE:
+    case CX_ENTRY_HARD_LINK: return S_IFREG;
+    case CX_ENTRY_FOLDER: return S_IFDIR;
+    case CX_ENTRY_LINK: return S_IFLNK;
+    case CX_ENTRY_PIPE: return S_IFIFO;
+    case CX_ENTRY_CHARACTER_DEVICE: return S_IFCHR;
+    case CX_ENTRY_BLOCK_DEVICE: return S_IFBLK;
     }
     return 0;
 }
 
-static bool kind_of(const struct stat *info, bool every_kind, cx_tar_kind *kind)
+static bool kind_of(const struct stat *info, bool every_kind, cx_entry_kind *kind)
 {
-    const cx_tar_kind last = every_kind ? CX_TAR_BLOCK_DEVICE : CX_TAR_LINK;
+    const cx_entry_kind last = every_kind ? CX_ENTRY_BLOCK_DEVICE : CX_ENTRY_LINK;
 
-    for (*kind = CX_TAR_FILE; *kind <= last; (*kind)++)
+    for (*kind = CX_ENTRY_FILE; *kind <= last; (*kind)++)
         if ((info->st_mode & S_IFMT) == cx_walk_type(*kind))
             return true;
     return false;
@@ -369,7 +369,7 @@ static bool note_hard_link(cx_walk *walk, const struct stat *info, const char *p
         cx_map_put(walk->names, key, first);
         return false;
     }
-    entry->kind = CX_TAR_HARD_LINK;
+    entry->kind = CX_ENTRY_HARD_LINK;
     entry->file = first->number;
     entry->target = cx_strdup(first->path);
     return true;
@@ -394,19 +394,19 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
         walk->skipped++;
         return true;
     }
-    if ((entry.kind != CX_TAR_FOLDER && !may_read(place.root, path, err)) ||
-        !cx_tar_check_path(path, err) || !charge_owner(walk, place.root, path, &info, err) ||
-        (entry.kind == CX_TAR_LINK && !read_link(folder, name, path, &entry, err)))
+    if ((entry.kind != CX_ENTRY_FOLDER && !may_read(place.root, path, err)) ||
+        !cx_entry_check_path(path, err) || !charge_owner(walk, place.root, path, &info, err) ||
+        (entry.kind == CX_ENTRY_LINK && !read_link(folder, name, path, &entry, err)))
         return leave_out(walk, place, path, err);
     entry.device = info.st_rdev;
-    if (entry.kind == CX_TAR_FILE &&
+    if (entry.kind == CX_ENTRY_FILE &&
         !(place.root->every_kind && info.st_nlink > 1 &&
           note_hard_link(walk, &info, path, &entry)) &&
         !place.root->raw && names != NULL)
         note_database(folder, names, name, &entry);
     if (!add_entry(walk, entry, path, err))
         return false;
-    if (entry.kind != CX_TAR_FOLDER ||
+    if (entry.kind != CX_ENTRY_FOLDER ||
         (info.st_dev != place.device && place.root->exclude != NULL && place.root->exclude->mounts))
         return true;
 
@@ -546,7 +546,7 @@ static bool walk_root(cx_walk *walk, const cx_walk_root *root, uint32_t number, 
         return cx_fail_errno(err, "stat %s", root->path);
     if (root->name[0] != '\0') {
         cx_walk_entry entry = {
-            .kind = CX_TAR_FOLDER, .identity = cx_identity_from(&info), .root = number};
+            .kind = CX_ENTRY_FOLDER, .identity = cx_identity_from(&info), .root = number};
 
         if (!add_entry(walk, entry, root->name, err))
             return false;
@@ -591,7 +591,7 @@ bool cx_walk_all(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err 
 cx_walk_entry cx_walk_new_file(char *path)
 {
     return (cx_walk_entry){
-        .kind = CX_TAR_FILE,
+        .kind = CX_ENTRY_FILE,
         .path = path,
         .identity = {.mode = 0600, .uid = geteuid(), .gid = getegid(), .mtime.tv_sec = time(NULL)}};
 }
@@ -600,7 +600,7 @@ bool cx_walk_add_companion(cx_walk *walk, const cx_walk_entry *database, const c
                            cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_format("%s%s", database->path, suffix);
-    cx_walk_entry entry = {.kind = CX_TAR_FILE, .path = path, .root = database->root};
+    cx_walk_entry entry = {.kind = CX_ENTRY_FILE, .path = path, .root = database->root};
     CX_AUTO(cx_fd_close) int fd = cx_walk_open(walk, &entry, O_PATH);
     struct stat info = {0};
     bool is_open;
@@ -608,7 +608,7 @@ bool cx_walk_add_companion(cx_walk *walk, const cx_walk_entry *database, const c
     if (fd < 0 && errno == ENOENT)
         return true;
     is_open = (fd >= 0 && fstat(fd, &info) == 0) || cx_fail_errno(err, "open %s", path);
-    if (!is_open || !cx_tar_check_path(path, err)) {
+    if (!is_open || !cx_entry_check_path(path, err)) {
         /* The journal of an earlier backup would not fit this database. */
         cx_faults_add_doubt(&walk->faults, NULL, path, err);
         return true;

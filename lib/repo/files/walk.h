@@ -39,9 +39,9 @@ typedef struct cx_file_identity {
 } cx_file_identity;
 
 typedef struct cx_walk_entry {
-    cx_tar_kind kind;
+    cx_entry_kind kind;
     bool is_database; /* it has a -wal or -journal beside it; others are known by their content */
-    char *path;       /* in the tar stream */
+    char *path;       /* in the backup */
     char *target;     /* of a link */
     cx_file_identity identity;
     uint32_t root;   /* which of the walk's roots it is below */
@@ -131,7 +131,7 @@ int cx_walk_open_in(const cx_walk *walk, const cx_walk_entry *entry, int folder,
 /* Where an entry is on disk, for messages; caller owns. */
 char *cx_walk_path(const cx_walk_root *roots, const cx_walk_entry *entry);
 /* The type in a file's mode that such an entry has (S_IFREG, …). */
-mode_t cx_walk_type(cx_tar_kind kind);
+mode_t cx_walk_type(cx_entry_kind kind);
 /* Identity of a file, and of an open file; the -wal's part is 0. */
 cx_file_identity cx_identity_from(const struct stat *info);
 CX_MUST_CHECK bool cx_identity_of(int fd, const char *path, cx_file_identity *identity,

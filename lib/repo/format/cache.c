@@ -234,7 +234,7 @@ bool cx_records_read(cx_records *records, int64_t *at, const char **component, c
         return false;
     *at += (int64_t)count_bytes(&fixed);
     *record = (cx_record){
-        .entry = {.kind = (cx_tar_kind)fixed.kind,
+        .entry = {.kind = (cx_entry_kind)fixed.kind,
                   .is_database = (fixed.flags & HAS_JOURNAL) != 0,
                   .identity = {.device = fixed.device,
                                .inode = fixed.inode,
@@ -268,8 +268,9 @@ bool cx_records_read(cx_records *records, int64_t *at, const char **component, c
     record->entry.target = take_text(&bytes, fixed.target_size);
     record->attributes = (cx_bytes){bytes, fixed.attributes_size};
     record->pieces = (cx_bytes){bytes + fixed.attributes_size, fixed.pieces_size};
-    return (*component != NULL && record->entry.path != NULL && fixed.kind <= CX_TAR_BLOCK_DEVICE &&
-            fixed.content_bytes >= 0 && fixed.attributes_size <= CX_PACK_MAX / 4 &&
+    return (*component != NULL && record->entry.path != NULL &&
+            fixed.kind <= CX_ENTRY_BLOCK_DEVICE && fixed.content_bytes >= 0 &&
+            fixed.attributes_size <= CX_PACK_MAX / 4 &&
             fixed.pieces_size % sizeof(cx_piece_id) == 0) ||
            fail_damaged(records, err);
 }

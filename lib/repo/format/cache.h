@@ -23,11 +23,11 @@ typedef struct cx_record {
     bool vanished;   /* it is not in the backup: it was removed meanwhile, or can't be read */
     bool is_retried; /* a snapshot was tried already */
     bool is_watched; /* each write since it was read has moved its change time */
-    bool has_holes, has_changed; /* as in cx_tar_entry; the second is not stored */
+    bool has_holes, has_changed; /* as in cx_file_entry; the second is not stored */
     uint8_t share;               /* see repo/write/reread.h; 0: none yet */
     cx_bytes attributes;         /* as in a listing */
     cx_bytes pieces;             /* of cx_piece_id */
-    const char *databases;       /* as in cx_tar_entry; not stored */
+    const char *databases;       /* as in cx_file_entry; not stored */
 } cx_record;
 
 typedef struct cx_records cx_records;

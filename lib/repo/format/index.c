@@ -80,58 +80,58 @@ static void add_number(const char *before, int64_t number, cx_buffer *line)
     cx_buffer_add_text(line, ",");
 }
 
-const char *cx_index_kind_word(cx_tar_kind kind)
+const char *cx_index_kind_word(cx_entry_kind kind)
 {
     switch (kind) {
-    case CX_TAR_FILE: return "file";
-    case CX_TAR_FOLDER: return "folder";
-    case CX_TAR_LINK: return "link";
-    case CX_TAR_HARD_LINK: return "hard_link";
-    case CX_TAR_PIPE: return "pipe";
-    case CX_TAR_CHARACTER_DEVICE: return "character_device";
-    case CX_TAR_BLOCK_DEVICE: return "block_device";
+    case CX_ENTRY_FILE: return "file";
+    case CX_ENTRY_FOLDER: return "folder";
+    case CX_ENTRY_LINK: return "link";
+    case CX_ENTRY_HARD_LINK: return "hard_link";
+    case CX_ENTRY_PIPE: return "pipe";
+    case CX_ENTRY_CHARACTER_DEVICE: return "character_device";
+    case CX_ENTRY_BLOCK_DEVICE: return "block_device";
     }
     return NULL;
 }
 
-static bool is_device(cx_tar_kind kind)
+static bool is_device(cx_entry_kind kind)
 {
-    return kind == CX_TAR_CHARACTER_DEVICE || kind == CX_TAR_BLOCK_DEVICE;
+    return kind == CX_ENTRY_CHARACTER_DEVICE || kind == CX_ENTRY_BLOCK_DEVICE;
 }
 
 void cx_index_add(const cx_index_entry *entry, cx_buffer *lines)
 {
-    const cx_tar_entry *tar = &entry->tar;
+    const cx_file_entry *meta = &entry->meta;
     char time[CX_TIME_TEXT_SIZE];
 
     cx_buffer_add_text(lines, "{");
     add_text("component", entry->component, lines);
-    add_exact("path", tar->path, lines);
-    add_text("type", cx_index_kind_word(tar->kind), lines);
-    add_mode(tar->mode, lines);
-    add_number("\"uid\":", tar->uid, lines);
-    add_number("\"gid\":", tar->gid, lines);
-    if (tar->user != NULL)
-        add_text("user", tar->user, lines);
-    if (tar->group != NULL)
-        add_text("group", tar->group, lines);
-    add_number("\"size\":", tar->size, lines);
-    add_text("mtime", cx_time_text(tar->mtime_seconds * 1000, time), lines);
-    if (tar->mtime_ns != 0)
-        add_number("\"mtime_ns\":", tar->mtime_ns, lines);
-    if (tar->kind == CX_TAR_FILE) {
-        cx_line_add_hex(lines, tar->has_holes ? "\"sparse_sha256\":" : "\"sha256\":",
+    add_exact("path", meta->path, lines);
+    add_text("type", cx_index_kind_word(meta->kind), lines);
+    add_mode(meta->mode, lines);
+    add_number("\"uid\":", meta->uid, lines);
+    add_number("\"gid\":", meta->gid, lines);
+    if (meta->user != NULL)
+        add_text("user", meta->user, lines);
+    if (meta->group != NULL)
+        add_text("group", meta->group, lines);
+    add_number("\"size\":", meta->size, lines);
+    add_text("mtime", cx_time_text(meta->mtime_seconds * 1000, time), lines);
+    if (meta->mtime_ns != 0)
+        add_number("\"mtime_ns\":", meta->mtime_ns, lines);
+    if (meta->kind == CX_ENTRY_FILE) {
+        cx_line_add_hex(lines, meta->has_holes ? "\"sparse_sha256\":" : "\"sha256\":",
                         (cx_bytes){entry->sha256, sizeof entry->sha256});
         cx_buffer_add_text(lines, ",");
     }
-    if (tar->kind == CX_TAR_LINK || tar->kind == CX_TAR_HARD_LINK)
-        add_exact("target", tar->target, lines);
-    if (is_device(tar->kind))
-        cx_buffer_addf(lines, "\"device\":\"%" PRIu32 ":%" PRIu32 "\",", tar->device_major,
-                       tar->device_minor);
-    if (tar->has_changed)
+    if (meta->kind == CX_ENTRY_LINK || meta->kind == CX_ENTRY_HARD_LINK)
+        add_exact("target", meta->target, lines);
+    if (is_device(meta->kind))
+        cx_buffer_addf(lines, "\"device\":\"%" PRIu32 ":%" PRIu32 "\",", meta->device_major,
+                       meta->device_minor);
+    if (meta->has_changed)
         cx_buffer_add_text(lines, "\"changed_while_read\":true,");
-    if (tar->is_sparse)
+    if (meta->is_sparse)
         cx_buffer_add_text(lines, "\"sparse\":true,");
     cx_buffer_add_text(lines, "\"segments\":[");
     for (size_t i = 0; i < entry->segment_count; i++)
@@ -155,11 +155,11 @@ static void free_line(struct line *line)
     cx_free(&line->segments);
 }
 
-bool cx_index_kind_of(const char *word, cx_tar_kind *kind)
+bool cx_index_kind_of(const char *word, cx_entry_kind *kind)
 {
-    for (int i = 0; cx_index_kind_word((cx_tar_kind)i) != NULL; i++)
-        if (strcmp(cx_index_kind_word((cx_tar_kind)i), word) == 0) {
-            *kind = (cx_tar_kind)i;
+    for (int i = 0; cx_index_kind_word((cx_entry_kind)i) != NULL; i++)
+        if (strcmp(cx_index_kind_word((cx_entry_kind)i), word) == 0) {
+            *kind = (cx_entry_kind)i;
             return true;
         }
     return false;
@@ -177,7 +177,7 @@ static bool need_exact(const json_t *json, const char *key, const char **text, c
         return false;
     if (base64 == NULL)
         return true;
-    if (!cx_from_base64(base64, CX_TAR_PATH_MAX, &bytes, err)) {
+    if (!cx_from_base64(base64, CX_ENTRY_PATH_MAX, &bytes, err)) {
         cx_buffer_free(&bytes);
         return false;
     }
@@ -212,53 +212,53 @@ static bool parse_segments(const json_t *json, struct line *line, cx_err *err)
     return true;
 }
 
-static bool parse_device(const json_t *json, cx_tar_entry *tar, cx_err *err)
+static bool parse_device(const json_t *json, cx_file_entry *meta, cx_err *err)
 {
     const char *text = NULL;
     char rest;
 
     if (!cx_json_need_text(json, "entry", "device", &text, err))
         return false;
-    return sscanf(text, "%" SCNu32 ":%" SCNu32 "%c", &tar->device_major, &tar->device_minor,
+    return sscanf(text, "%" SCNu32 ":%" SCNu32 "%c", &meta->device_major, &meta->device_minor,
                   &rest) == 2 ||
            cx_fail(err, CX_INVALID, "entry: device is not MAJOR:MINOR");
 }
 
 static bool parse_line(const json_t *json, struct line *line, cx_err *err)
 {
-    cx_tar_entry *tar = &line->entry.tar;
+    cx_file_entry *meta = &line->entry.meta;
     const char *type = NULL, *mode = NULL, *mtime = NULL, *sha256 = NULL;
     int64_t mtime_ms = 0;
 
     if (!cx_json_need_text(json, "entry", "component", &line->entry.component, err) ||
-        !need_exact(json, "path", &tar->path, &line->path, err) ||
-        !cx_tar_check_path(tar->path, err) ||
+        !need_exact(json, "path", &meta->path, &line->path, err) ||
+        !cx_entry_check_path(meta->path, err) ||
         !cx_json_need_text(json, "entry", "type", &type, err) ||
         !cx_json_need_text(json, "entry", "mode", &mode, err) ||
-        !cx_json_need_int(json, "entry", "uid", 0, UINT32_MAX, &tar->uid, err) ||
-        !cx_json_need_int(json, "entry", "gid", 0, UINT32_MAX, &tar->gid, err) ||
-        !cx_json_get_text(json, "entry", "user", &tar->user, err) ||
-        !cx_json_get_text(json, "entry", "group", &tar->group, err) ||
-        !cx_json_need_int(json, "entry", "size", 0, INT64_MAX, &tar->size, err) ||
+        !cx_json_need_int(json, "entry", "uid", 0, UINT32_MAX, &meta->uid, err) ||
+        !cx_json_need_int(json, "entry", "gid", 0, UINT32_MAX, &meta->gid, err) ||
+        !cx_json_get_text(json, "entry", "user", &meta->user, err) ||
+        !cx_json_get_text(json, "entry", "group", &meta->group, err) ||
+        !cx_json_need_int(json, "entry", "size", 0, INT64_MAX, &meta->size, err) ||
         !cx_json_need_text(json, "entry", "mtime", &mtime, err) ||
         !cx_time_parse(mtime, &mtime_ms, err) ||
-        !cx_json_get_int(json, "entry", "mtime_ns", 0, 999999999, &tar->mtime_ns, err))
+        !cx_json_get_int(json, "entry", "mtime_ns", 0, 999999999, &meta->mtime_ns, err))
         return false;
-    if (!cx_index_kind_of(type, &tar->kind) || !parse_mode(mode, &tar->mode))
+    if (!cx_index_kind_of(type, &meta->kind) || !parse_mode(mode, &meta->mode))
         return cx_fail(err, CX_INVALID, "entry: type or mode is wrong");
-    tar->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
-    if (tar->kind == CX_TAR_FILE &&
+    meta->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
+    if (meta->kind == CX_ENTRY_FILE &&
         (!cx_json_need_text(json, "entry", "sha256", &sha256, err) ||
          !cx_from_hex(sha256, line->entry.sha256, sizeof line->entry.sha256, err)))
         return false;
-    if ((tar->kind == CX_TAR_LINK || tar->kind == CX_TAR_HARD_LINK) &&
-        !need_exact(json, "target", &tar->target, &line->target, err))
+    if ((meta->kind == CX_ENTRY_LINK || meta->kind == CX_ENTRY_HARD_LINK) &&
+        !need_exact(json, "target", &meta->target, &line->target, err))
         return false;
-    if (tar->kind == CX_TAR_HARD_LINK && !cx_tar_check_path(tar->target, err))
+    if (meta->kind == CX_ENTRY_HARD_LINK && !cx_entry_check_path(meta->target, err))
         return false;
-    if (is_device(tar->kind) && !parse_device(json, tar, err))
+    if (is_device(meta->kind) && !parse_device(json, meta, err))
         return false;
-    tar->is_sparse = json_is_true(json_object_get(json, "sparse"));
+    meta->is_sparse = json_is_true(json_object_get(json, "sparse"));
     return parse_segments(json, line, err);
 }
 
@@ -297,33 +297,33 @@ static bool is_next(const cx_scan *scan, const char *text)
 /* The entry points into line and to segment. */
 static bool scan_usual_line(char *line, cx_index_entry *entry, uint8_t segment[CX_SEGMENT_ID_SIZE])
 {
-    cx_tar_entry *tar = &entry->tar;
+    cx_file_entry *meta = &entry->meta;
     cx_scan scan = {.at = line};
     const char *mode, *mtime;
     int64_t mtime_ms = 0;
     cx_err ignored;
 
     entry->component = scan_plain(&scan, "{\"component\":\"", line);
-    tar->path = scan_plain(&scan, ",\"path\":\"", line);
-    tar->kind = CX_TAR_FILE;
+    meta->path = scan_plain(&scan, ",\"path\":\"", line);
+    meta->kind = CX_ENTRY_FILE;
     mode = scan_plain(&scan, ",\"type\":\"file\",\"mode\":\"", line);
-    tar->uid = scan_int(&scan, ",\"uid\":", UINT32_MAX);
-    tar->gid = scan_int(&scan, ",\"gid\":", UINT32_MAX);
+    meta->uid = scan_int(&scan, ",\"uid\":", UINT32_MAX);
+    meta->gid = scan_int(&scan, ",\"gid\":", UINT32_MAX);
     if (is_next(&scan, ",\"user\""))
-        tar->user = scan_plain(&scan, ",\"user\":\"", line);
+        meta->user = scan_plain(&scan, ",\"user\":\"", line);
     if (is_next(&scan, ",\"group\""))
-        tar->group = scan_plain(&scan, ",\"group\":\"", line);
-    tar->size = scan_int(&scan, ",\"size\":", INT64_MAX);
+        meta->group = scan_plain(&scan, ",\"group\":\"", line);
+    meta->size = scan_int(&scan, ",\"size\":", INT64_MAX);
     mtime = scan_plain(&scan, ",\"mtime\":\"", line);
     if (is_next(&scan, ",\"mtime_ns\""))
-        tar->mtime_ns = scan_int(&scan, ",\"mtime_ns\":", 999999999);
+        meta->mtime_ns = scan_int(&scan, ",\"mtime_ns\":", 999999999);
     cx_scan_hex(&scan, ",\"sha256\":", entry->sha256, sizeof entry->sha256);
     cx_scan_hex(&scan, ",\"segments\":[", segment, CX_SEGMENT_ID_SIZE);
     cx_scan_text(&scan, "]}\n");
-    if (scan.failed || !cx_tar_check_path(tar->path, &ignored) || !parse_mode(mode, &tar->mode) ||
-        !cx_time_parse(mtime, &mtime_ms, &ignored))
+    if (scan.failed || !cx_entry_check_path(meta->path, &ignored) ||
+        !parse_mode(mode, &meta->mode) || !cx_time_parse(mtime, &mtime_ms, &ignored))
         return false;
-    tar->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
+    meta->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
     entry->segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])segment;
     entry->segment_count = 1;
     return true;

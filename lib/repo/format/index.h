@@ -15,15 +15,15 @@ enum {
 
 typedef struct cx_index_entry {
     const char *component;
-    cx_tar_entry tar;   /* the path is relative to where the component is restored */
+    cx_file_entry meta; /* the path is relative to where the component is restored */
     uint8_t sha256[32]; /* of a file's content */
     const uint8_t (*segments)[CX_SEGMENT_ID_SIZE];
     size_t segment_count;
 } cx_index_entry;
 
 /* The word of a kind, and back. */
-const char *cx_index_kind_word(cx_tar_kind kind);
-bool cx_index_kind_of(const char *word, cx_tar_kind *kind);
+const char *cx_index_kind_word(cx_entry_kind kind);
+bool cx_index_kind_of(const char *word, cx_entry_kind *kind);
 
 /* Appends one line. */
 void cx_index_add(const cx_index_entry *entry, cx_buffer *lines);

@@ -16,19 +16,19 @@ static const char changed_mark[] = "SCHILY.xattr.cx.changed",
                   databases_mark[] = "SCHILY.xattr.cx.databases_1";
 static const uint8_t no_sha256[CX_SHA256_SIZE];
 
-static bool has_target(cx_tar_kind kind)
+static bool has_target(cx_entry_kind kind)
 {
-    return kind == CX_TAR_LINK || kind == CX_TAR_HARD_LINK;
+    return kind == CX_ENTRY_LINK || kind == CX_ENTRY_HARD_LINK;
 }
 
-static bool has_device(cx_tar_kind kind)
+static bool has_device(cx_entry_kind kind)
 {
-    return kind == CX_TAR_CHARACTER_DEVICE || kind == CX_TAR_BLOCK_DEVICE;
+    return kind == CX_ENTRY_CHARACTER_DEVICE || kind == CX_ENTRY_BLOCK_DEVICE;
 }
 
-static bool has_pieces(cx_tar_kind kind)
+static bool has_pieces(cx_entry_kind kind)
 {
-    return kind == CX_TAR_FILE || kind == CX_TAR_FOLDER;
+    return kind == CX_ENTRY_FILE || kind == CX_ENTRY_FOLDER;
 }
 
 /* How many bytes at the start can stand in JSON as they are. */
@@ -85,7 +85,7 @@ static void add_mark(const char *key, const char *value, cx_buffer *line)
     cx_buffer_add_text(line, "],");
 }
 
-static void add_marks_and_attributes(const cx_tar_entry *entry, const uint8_t sha256[32],
+static void add_marks_and_attributes(const cx_file_entry *entry, const uint8_t sha256[32],
                                      cx_bytes attributes, cx_buffer *line)
 {
     cx_buffer_add_text(line, ",\"attributes\":[");
@@ -104,7 +104,7 @@ static void add_marks_and_attributes(const cx_tar_entry *entry, const uint8_t sh
         line->data[line->size - 1] = ']';
 }
 
-void cx_listing_begin(const cx_tar_entry *entry, const uint8_t sha256[32], cx_bytes attributes,
+void cx_listing_begin(const cx_file_entry *entry, const uint8_t sha256[32], cx_bytes attributes,
                       cx_buffer *line)
 {
     char mode[] = "0000";
@@ -122,7 +122,7 @@ void cx_listing_begin(const cx_tar_entry *entry, const uint8_t sha256[32], cx_by
         add_text(",\"group", entry->group, line);
     cx_line_add_int(line, ",\"mtime\":", entry->mtime_seconds);
     cx_line_add_int(line, ",\"mtime_ns\":", entry->mtime_ns);
-    if (entry->kind == CX_TAR_FILE) {
+    if (entry->kind == CX_ENTRY_FILE) {
         cx_line_add_int(line, ",\"size\":", entry->size);
         cx_line_add_hex(line, entry->is_sparse ? ",\"sparse\":true,\"sha256\":" : ",\"sha256\":",
                         (cx_bytes){entry->has_holes ? no_sha256 : sha256, CX_SHA256_SIZE});
@@ -136,7 +136,7 @@ void cx_listing_begin(const cx_tar_entry *entry, const uint8_t sha256[32], cx_by
         add_marks_and_attributes(entry, sha256, attributes, line);
 }
 
-void cx_listing_end(cx_tar_kind kind, const cx_piece_id *ids, size_t count, bool are_lists,
+void cx_listing_end(cx_entry_kind kind, const cx_piece_id *ids, size_t count, bool are_lists,
                     cx_buffer *line)
 {
     if (has_pieces(kind))
@@ -209,14 +209,14 @@ static int64_t scan_int(cx_scan *scan, const char *before, int64_t least, int64_
     return number;
 }
 
-static void scan_kind_and_mode(cx_scan *scan, cx_tar_entry *tar)
+static void scan_kind_and_mode(cx_scan *scan, cx_file_entry *meta)
 {
     const char *type = scan_text(scan, ",\"type", true), *mode = scan_text(scan, ",\"mode", true);
 
-    scan->failed = scan->failed || !cx_index_kind_of(type, &tar->kind) ||
+    scan->failed = scan->failed || !cx_index_kind_of(type, &meta->kind) ||
                    strspn(mode, "01234567") != 4 || mode[4] != '\0';
     for (size_t i = 0; !scan->failed && i < 4; i++)
-        tar->mode = tar->mode << 3 | (mode_t)(mode[i] - '0');
+        meta->mode = meta->mode << 3 | (mode_t)(mode[i] - '0');
 }
 
 static void scan_attributes(cx_scan *scan, cx_listed *listed)
@@ -234,11 +234,11 @@ static void scan_attributes(cx_scan *scan, cx_listed *listed)
         if (scan->failed)
             return;
         if (strcmp(key, changed_mark) == 0) {
-            listed->tar.has_changed = true;
+            listed->meta.has_changed = true;
         } else if (strcmp(key, databases_mark) == 0) {
-            listed->tar.databases = value;
+            listed->meta.databases = value;
         } else if (strcmp(key, holes_mark) == 0) {
-            listed->tar.has_holes = true;
+            listed->meta.has_holes = true;
             scan->failed = !cx_from_hex(value, listed->sha256, sizeof listed->sha256, &ignored);
         } else {
             cx_attributes_add(&listed->attributes, key, (cx_bytes){(const uint8_t *)value, size});
@@ -263,55 +263,55 @@ static void scan_ids(cx_scan *scan, cx_listed *listed)
 bool cx_listing_read(char **text, cx_listed *listed, cx_err *err)
 {
     cx_scan scan = {.at = *text};
-    cx_tar_entry *tar = &listed->tar;
+    cx_file_entry *meta = &listed->meta;
 
     cx_attributes_free(&listed->attributes);
     cx_buffer_clear(&listed->ids);
     listed->are_lists = false;
     memset(listed->sha256, 0, sizeof listed->sha256);
-    *tar = (cx_tar_entry){.path = scan_text(&scan, "{\"name", true),
-                          .attributes = &listed->attributes};
-    scan_kind_and_mode(&scan, tar);
-    tar->uid = scan_int(&scan, ",\"uid\":", 0, UINT32_MAX);
-    tar->gid = scan_int(&scan, ",\"gid\":", 0, UINT32_MAX);
-    tar->user = scan_text(&scan, ",\"user", false);
-    tar->group = scan_text(&scan, ",\"group", false);
-    tar->mtime_seconds =
+    *meta = (cx_file_entry){.path = scan_text(&scan, "{\"name", true),
+                            .attributes = &listed->attributes};
+    scan_kind_and_mode(&scan, meta);
+    meta->uid = scan_int(&scan, ",\"uid\":", 0, UINT32_MAX);
+    meta->gid = scan_int(&scan, ",\"gid\":", 0, UINT32_MAX);
+    meta->user = scan_text(&scan, ",\"user", false);
+    meta->group = scan_text(&scan, ",\"group", false);
+    meta->mtime_seconds =
         scan_int(&scan, ",\"mtime\":", -CX_LISTING_SECONDS_MAX, CX_LISTING_SECONDS_MAX);
-    tar->mtime_ns = scan_int(&scan, ",\"mtime_ns\":", 0, 999999999);
-    if (tar->kind == CX_TAR_FILE) {
-        tar->size = scan_int(&scan, ",\"size\":", 0, INT64_C(1) << 53);
-        tar->is_sparse = cx_scan_if(&scan, ",\"sparse\":true");
+    meta->mtime_ns = scan_int(&scan, ",\"mtime_ns\":", 0, 999999999);
+    if (meta->kind == CX_ENTRY_FILE) {
+        meta->size = scan_int(&scan, ",\"size\":", 0, INT64_C(1) << 53);
+        meta->is_sparse = cx_scan_if(&scan, ",\"sparse\":true");
         cx_scan_hex(&scan, ",\"sha256\":", listed->sha256, sizeof listed->sha256);
     }
-    if (has_target(tar->kind))
-        tar->target = scan_text(&scan, ",\"target", true);
-    if (has_device(tar->kind)) {
-        tar->device_major = (uint32_t)scan_int(&scan, ",\"device\":\"", 0, UINT32_MAX);
-        tar->device_minor = (uint32_t)scan_int(&scan, ":", 0, UINT32_MAX);
+    if (has_target(meta->kind))
+        meta->target = scan_text(&scan, ",\"target", true);
+    if (has_device(meta->kind)) {
+        meta->device_major = (uint32_t)scan_int(&scan, ",\"device\":\"", 0, UINT32_MAX);
+        meta->device_minor = (uint32_t)scan_int(&scan, ":", 0, UINT32_MAX);
         cx_scan_text(&scan, "\"");
     }
     if (cx_scan_if(&scan, ",\"attributes\":["))
         scan_attributes(&scan, listed);
-    if (has_pieces(tar->kind))
+    if (has_pieces(meta->kind))
         scan_ids(&scan, listed);
     cx_scan_text(&scan, "}\n");
-    if (scan.failed || (tar->target != NULL && strlen(tar->target) > CX_TAR_PATH_MAX))
+    if (scan.failed || (meta->target != NULL && strlen(meta->target) > CX_ENTRY_PATH_MAX))
         return cx_fail(err, CX_CORRUPT, "a line of the listing is wrong");
     *text += scan.at - *text;
-    if (cx_tar_check_path(tar->path, err) &&
-        (tar->kind != CX_TAR_HARD_LINK || cx_tar_check_path(tar->target, err)))
+    if (cx_entry_check_path(meta->path, err) &&
+        (meta->kind != CX_ENTRY_HARD_LINK || cx_entry_check_path(meta->target, err)))
         return true;
     err->code = CX_CORRUPT;
     return false;
 }
 
-bool cx_listing_skim(char **text, cx_tar_entry *entry)
+bool cx_listing_skim(char **text, cx_file_entry *entry)
 {
     cx_scan scan = {.at = *text};
     char *end = strchr(*text, '\n');
 
-    *entry = (cx_tar_entry){.path = scan_text(&scan, "{\"name", true)};
+    *entry = (cx_file_entry){.path = scan_text(&scan, "{\"name", true)};
     scan_kind_and_mode(&scan, entry);
     if (scan.failed || end == NULL)
         return false;

@@ -16,15 +16,15 @@ enum {
 /* Appends the value of the key `attributes`; nothing when there are none. */
 void cx_listing_add_attributes(const cx_attributes *attributes, cx_buffer *text);
 /* Appends the first part of a line. entry->path is its name, and `attributes` stands for entry->attributes. */
-void cx_listing_begin(const cx_tar_entry *entry, const uint8_t sha256[32], cx_bytes attributes,
+void cx_listing_begin(const cx_file_entry *entry, const uint8_t sha256[32], cx_bytes attributes,
                       cx_buffer *line);
 /* Appends the rest. */
-void cx_listing_end(cx_tar_kind kind, const cx_piece_id *ids, size_t count, bool are_lists,
+void cx_listing_end(cx_entry_kind kind, const cx_piece_id *ids, size_t count, bool are_lists,
                     cx_buffer *line);
 
 /* {0} at first; it can be used for one line after another. */
 typedef struct cx_listed {
-    cx_tar_entry tar; /* `path` is the name; the texts are in the listing */
+    cx_file_entry meta; /* `path` is the name; the texts are in the listing */
     uint8_t sha256[32];
     cx_attributes attributes;
     cx_buffer ids; /* of cx_piece_id */
@@ -34,7 +34,7 @@ typedef struct cx_listed {
 /* Reads the line at *text, which it changes, and moves *text to the next one. A NUL ends the listing. CORRUPT. */
 CX_MUST_CHECK bool cx_listing_read(char **text, cx_listed *listed, cx_err *err);
 /* The same for only the name, kind and mode of the entry. False: the line is wrong. */
-bool cx_listing_skim(char **text, cx_tar_entry *entry);
+bool cx_listing_skim(char **text, cx_file_entry *entry);
 void cx_listed_free(cx_listed *listed);
 
 /* A list is a piece that holds ids, one a line. */

@@ -19,7 +19,7 @@ static void close_file(FILE **file)
 /* The line begins [COMPONENT,"PATH",KIND,DEVICE. Each escape in the path stands for one byte. */
 static bool add_entry(const char *line, const json_t *components, cx_records *records)
 {
-    char path[CX_TAR_PATH_MAX + 1] = "";
+    char path[CX_ENTRY_PATH_MAX + 1] = "";
     cx_record record = {.entry.path = path};
     cx_scan scan = {.at = line};
     const char *component =
@@ -27,14 +27,14 @@ static bool add_entry(const char *line, const json_t *components, cx_records *re
     uint64_t kind;
 
     cx_scan_text(&scan, ",\"");
-    for (size_t i = 0; i < CX_TAR_PATH_MAX && !scan.failed && strchr("\"", *scan.at) == NULL; i++)
+    for (size_t i = 0; i < CX_ENTRY_PATH_MAX && !scan.failed && strchr("\"", *scan.at) == NULL; i++)
         path[i] = cx_scan_if(&scan, "\\u00") ? (char)cx_scan_byte(&scan) : *scan.at++;
     kind = cx_scan_number(&scan, "\",");
     record.entry.identity.device = cx_scan_number(&scan, ",");
-    if (scan.failed || kind > CX_TAR_BLOCK_DEVICE || component == NULL ||
+    if (scan.failed || kind > CX_ENTRY_BLOCK_DEVICE || component == NULL ||
         strlen(component) > COMPONENT_NAME_MAX)
         return false;
-    record.entry.kind = (cx_tar_kind)kind;
+    record.entry.kind = (cx_entry_kind)kind;
     cx_records_add(records, component, &record);
     return true;
 }

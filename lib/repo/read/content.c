@@ -179,11 +179,11 @@ static bool add_entry(const cx_index_entry *from, void *arg, cx_err *err)
     entry = &index->entries[index->count++];
     *entry = (cx_content_entry){
         .component = keep_component(index, from->component),
-        .path = cx_strdup(from->tar.path),
-        .target = from->tar.kind == CX_TAR_HARD_LINK ? cx_strdup(from->tar.target) : NULL,
-        .kind = from->tar.kind,
-        .is_sparse = from->tar.is_sparse,
-        .size = from->tar.size,
+        .path = cx_strdup(from->meta.path),
+        .target = from->meta.kind == CX_ENTRY_HARD_LINK ? cx_strdup(from->meta.target) : NULL,
+        .kind = from->meta.kind,
+        .is_sparse = from->meta.is_sparse,
+        .size = from->meta.size,
         .segment_count = from->segment_count,
     };
     memcpy(entry->sha256, from->sha256, sizeof entry->sha256);
@@ -194,7 +194,7 @@ static bool add_entry(const cx_index_entry *from, void *arg, cx_err *err)
 
 /* One block of memory, with the pieces and the texts behind it. */
 struct listed {
-    cx_tar_entry tar;
+    cx_file_entry meta;
     cx_attributes attributes;
     uint8_t rest[];
 };
@@ -203,8 +203,8 @@ static bool add_listed(const cx_index_entry *from, cx_bytes pieces, const cx_pie
                        void *arg, cx_err *err)
 {
     cx_content_index *index = arg;
-    cx_tar_entry tar = from->tar;
-    const char **texts[] = {&tar.target, &tar.user, &tar.group, &tar.databases};
+    cx_file_entry meta = from->meta;
+    const char **texts[] = {&meta.target, &meta.user, &meta.group, &meta.databases};
     size_t size = pieces.size;
     cx_content_entry *entry;
     struct listed *listed;
@@ -221,12 +221,12 @@ static bool add_listed(const cx_index_entry *from, cx_bytes pieces, const cx_pie
         }
     (void)add_entry(from, index, err);
     entry = &index->entries[index->count - 1];
-    (void)cx_attributes_copy(tar.attributes, CX_RIGHTS_ALL, &listed->attributes);
-    tar.attributes = &listed->attributes;
-    tar.path = entry->path;
-    listed->tar = tar;
+    (void)cx_attributes_copy(meta.attributes, CX_RIGHTS_ALL, &listed->attributes);
+    meta.attributes = &listed->attributes;
+    meta.path = entry->path;
+    listed->meta = meta;
     entry->listing = *listing;
-    entry->listed = &listed->tar;
+    entry->listed = &listed->meta;
     entry->pieces = (const cx_piece_id *)listed->rest;
     entry->piece_count = pieces.size / sizeof(cx_piece_id);
     return true;
@@ -236,12 +236,12 @@ void cx_content_narrow_dump(cx_content_entry *dump, const char *database)
 {
     struct listed *listed = (struct listed *)dump->listed;
 
-    if (listed == NULL || listed->tar.databases == NULL)
+    if (listed == NULL || listed->meta.databases == NULL)
         return;
-    cx_dump_list_narrow(CX_TAKE(listed->tar.databases), database, (cx_piece_id *)listed->rest,
+    cx_dump_list_narrow(CX_TAKE(listed->meta.databases), database, (cx_piece_id *)listed->rest,
                         &dump->piece_count, &dump->size);
-    dump->is_narrowed = dump->size < listed->tar.size;
-    listed->tar.size = dump->size;
+    dump->is_narrowed = dump->size < listed->meta.size;
+    listed->meta.size = dump->size;
 }
 
 static void add_gap(const char *component, const char *path, const cx_err *reason, void *arg)

@@ -9,13 +9,13 @@ typedef struct cx_content_entry {
     const char *component; /* borrowed from the index */
     char *path;
     char *target; /* of a hard link: the path of the file; else NULL */
-    cx_tar_kind kind;
+    cx_entry_kind kind;
     bool is_sparse;
     int64_t size;
     uint8_t sha256[32];
     uint8_t (*segments)[CX_SEGMENT_ID_SIZE]; /* format 1 */
     size_t segment_count;
-    cx_tar_entry *listed; /* format 2: all that its listing says */
+    cx_file_entry *listed; /* format 2: all that its listing says */
     const cx_piece_id *pieces;
     size_t piece_count;
     cx_piece_id listing; /* the piece with its line */
@@ -78,7 +78,7 @@ CX_MUST_CHECK bool cx_content_segment(cx_repo *repo, const cx_segment *segment,
  * then `end`. All bytes are those that the manifest's signature covers. The content counts only at `end`,
  * which follows when it has the right SHA-256. */
 typedef struct cx_content_sink {
-    bool (*begin)(void *arg, const cx_tar_entry *entry, cx_err *err);
+    bool (*begin)(void *arg, const cx_file_entry *entry, cx_err *err);
     bool (*data)(void *arg, cx_bytes piece, cx_err *err);
     bool (*end)(void *arg, cx_err *err);
     /* Instead of `end`, when the content is lost or wrong: what was begun must go, and may be begun again. Only with cx_content_spec.lost. */

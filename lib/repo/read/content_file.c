@@ -14,7 +14,7 @@ static bool is_file(const cx_content_entry *entry, void *arg)
     return strcmp(entry->path, ((const struct small_file *)arg)->path) == 0;
 }
 
-static bool check_size(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool check_size(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     const struct small_file *file = arg;
 

@@ -193,14 +193,14 @@ static void keep_folder(cx_extract *extract, const char *path)
 }
 
 /* The file is one that this restore has made: nobody else can put anything into the folder meanwhile. */
-static bool begin_hard_link(cx_extract *extract, const cx_tar_entry *entry, const char *name,
+static bool begin_hard_link(cx_extract *extract, const cx_file_entry *entry, const char *name,
                             cx_err *err)
 {
     CX_AUTO(cx_fd_close) int fd = -1;
     CX_AUTO(cx_free) char *held = NULL;
     struct stat info;
 
-    if (!cx_tar_check_path(entry->target, err))
+    if (!cx_entry_check_path(entry->target, err))
         return false;
     fd = cx_open_beneath(extract->top, entry->target, O_PATH, 0);
     if (fd < 0 && !cx_extract_wait(extract, err)) /* a thread may have yet to make it */
@@ -217,7 +217,7 @@ static bool begin_hard_link(cx_extract *extract, const cx_tar_entry *entry, cons
 }
 
 /* A pipe or a device. It is not opened: that could do something. */
-static bool begin_special(cx_extract *extract, const cx_tar_entry *entry, const char *name,
+static bool begin_special(cx_extract *extract, const cx_file_entry *entry, const char *name,
                           cx_err *err)
 {
     const struct folder *attributes = &extract->attributes;
@@ -225,7 +225,7 @@ static bool begin_special(cx_extract *extract, const cx_tar_entry *entry, const 
     dev_t device = makedev(entry->device_major, entry->device_minor);
     CX_AUTO(cx_fd_close) int fd = -1;
 
-    if (entry->kind != CX_TAR_PIPE && !(extract->is_trusted && extract->is_root)) {
+    if (entry->kind != CX_ENTRY_PIPE && !(extract->is_trusted && extract->is_root)) {
         cx_extract_withhold(extract, entry, "it is a device, and is not restored");
         return true;
     }
@@ -242,23 +242,23 @@ static bool begin_special(cx_extract *extract, const cx_tar_entry *entry, const 
            cx_extract_fail(extract, entry->path, err);
 }
 
-bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *err)
+bool cx_extract_begin(cx_extract *extract, const cx_file_entry *entry, cx_err *err)
 {
     const char *name;
 
     extract->is_small = false;
-    if (!cx_tar_check_path(entry->path, err))
+    if (!cx_entry_check_path(entry->path, err))
         return false;
-    if (entry->kind == CX_TAR_HARD_LINK)
+    if (entry->kind == CX_ENTRY_HARD_LINK)
         return cx_extract_open_parent(extract, &extract->parent, entry->path, &name, err) &&
                begin_hard_link(extract, entry, name, err);
     cx_attributes_free(&extract->attributes.attributes);
     extract->attributes = cx_extract_choose_attributes(extract, entry);
-    if (entry->kind == CX_TAR_FOLDER)
+    if (entry->kind == CX_ENTRY_FOLDER)
         keep_folder(extract, entry->path);
     /* An ACL stays with this thread, because names are looked up for it. */
-    extract->is_small = entry->kind == CX_TAR_FOLDER || entry->kind == CX_TAR_LINK ||
-                        (entry->kind == CX_TAR_FILE && entry->size <= SMALL_MAX &&
+    extract->is_small = entry->kind == CX_ENTRY_FOLDER || entry->kind == CX_ENTRY_LINK ||
+                        (entry->kind == CX_ENTRY_FILE && entry->size <= SMALL_MAX &&
                          !entry->is_sparse && extract->attributes.attributes.count == 0);
     if (extract->is_small)
         return cx_extract_begin_small(extract, entry, err);
@@ -266,7 +266,7 @@ bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *er
         return false;
     cx_free(&extract->path);
     extract->path = cx_strdup(entry->path);
-    if (entry->kind != CX_TAR_FILE)
+    if (entry->kind != CX_ENTRY_FILE)
         return begin_special(extract, entry, name, err);
     extract->is_sparse = entry->is_sparse;
     extract->written = 0;
@@ -391,7 +391,7 @@ bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed, cx_
 
     cx_fd_close(&extract->file);
     cx_extract_close_files(extract); /* else it might keep its room on the disk */
-    if (!cx_tar_check_path(path, err) || !cx_extract_wait(extract, err) ||
+    if (!cx_entry_check_path(path, err) || !cx_extract_wait(extract, err) ||
         !cx_extract_open_parent(extract, &extract->parent, path, &name, err))
         return false;
     *removed = unlinkat(extract->parent.fd, name, 0) == 0;
@@ -399,7 +399,7 @@ bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed, cx_
            cx_extract_fail(extract, path, err);
 }
 
-bool cx_extract_take(cx_extract *extract, const cx_tar_entry *entry, int folder, bool *is_taken,
+bool cx_extract_take(cx_extract *extract, const cx_file_entry *entry, int folder, bool *is_taken,
                      cx_err *err)
 {
     CX_AUTO(cx_fd_close) int fd = cx_open_beneath(folder, entry->path, O_PATH, 0);

@@ -1,4 +1,4 @@
-/* Restoring the entries of a tar stream into a fresh folder that no other user can enter.
+/* Restoring the entries of a backup into a fresh folder that no other user can enter.
  *
  * The stream is hostile: paths were checked by the reader, and here nothing is ever written through a
  * link or above the folder (openat2 with RESOLVE_BENEATH and RESOLVE_NO_SYMLINKS), nothing that is
@@ -34,12 +34,12 @@ void cx_extract_keep_root(cx_extract *extract);
 /* Directories on the way that the backup has no entry for get the mode 755, not 700: for files that go back in place. */
 void cx_extract_open_parents(cx_extract *extract);
 /* The entry of the folder itself, which nothing is made of: whose it says the folder is. */
-void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry);
+void cx_extract_see_folder(cx_extract *extract, const cx_file_entry *entry);
 /* False when nobody was named and no entry came. */
 bool cx_extract_owner(const cx_extract *extract, uid_t *uid, gid_t *gid);
 /* An entry, its content (no more than its size) piece by piece, its end. Threads make the folders, links and small files a little
  * later, so any later call can fail for one of them. */
-CX_MUST_CHECK bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *err);
+CX_MUST_CHECK bool cx_extract_begin(cx_extract *extract, const cx_file_entry *entry, cx_err *err);
 CX_MUST_CHECK bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err);
 /* So many zeros, which take no room on the disk. */
 CX_MUST_CHECK bool cx_extract_hole(cx_extract *extract, int64_t size, cx_err *err);
@@ -57,15 +57,15 @@ typedef enum cx_fit {
 } cx_fit;
 
 /* Compares owner, mode, time and attributes of a file or link that exists (O_PATH will do) with those of the entry. */
-cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd,
+cx_fit cx_extract_compare(cx_extract *extract, const cx_file_entry *entry, int fd,
                           const struct stat *info);
 /* Whoever has a file open for writing keeps that right under a new owner or mode. */
 bool cx_extract_may_have_writers(int fd);
 /* Gives such a file, or a directory, those that a restored one would get. If only its time differs, it keeps all rights. */
-CX_MUST_CHECK bool cx_extract_adjust(cx_extract *extract, const cx_tar_entry *entry, int fd,
+CX_MUST_CHECK bool cx_extract_adjust(cx_extract *extract, const cx_file_entry *entry, int fd,
                                      cx_err *err);
 /* Moves the entry's file here from the same path in another private folder, and adjusts it. */
-CX_MUST_CHECK bool cx_extract_take(cx_extract *extract, const cx_tar_entry *entry, int folder,
+CX_MUST_CHECK bool cx_extract_take(cx_extract *extract, const cx_file_entry *entry, int folder,
                                    bool *is_taken, cx_err *err);
 
 /* How many extended attributes and ACLs this file system or user could not have. */

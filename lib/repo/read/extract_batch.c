@@ -94,12 +94,12 @@ static bool make_batch(void *job, void *arg, cx_err *err)
 
         if (!cx_extract_open_parent(extract, &parent, path, &name, err))
             done = false;
-        else if (entry->kind == CX_TAR_FILE)
+        else if (entry->kind == CX_ENTRY_FILE)
             done =
                 make_file(extract, &parent, name, &entry->attributes,
                           (cx_bytes){batch->content.data + entry->start, end - entry->start}, err);
-        else if (entry->kind == CX_TAR_LINK ? !make_link(extract, parent.fd, name, entry)
-                                            : !make_folder(parent.fd, name))
+        else if (entry->kind == CX_ENTRY_LINK ? !make_link(extract, parent.fd, name, entry)
+                                              : !make_folder(parent.fd, name))
             done = cx_extract_fail(extract, path, err);
     }
     cx_extract_drop_batch(job);
@@ -151,7 +151,7 @@ static bool send_batch(cx_extract *extract, cx_err *err)
            cx_flow_put(extract->flow, CX_TAKE(extract->batch), err);
 }
 
-bool cx_extract_begin_small(cx_extract *extract, const cx_tar_entry *entry, cx_err *err)
+bool cx_extract_begin_small(cx_extract *extract, const cx_file_entry *entry, cx_err *err)
 {
     struct batch *batch = extract->batch;
 
@@ -166,7 +166,7 @@ bool cx_extract_begin_small(cx_extract *extract, const cx_tar_entry *entry, cx_e
     }
     batch->entries[batch->count] = (struct small){
         entry->kind, extract->attributes,
-        entry->kind == CX_TAR_LINK ? cx_strdup(entry->target) : NULL, batch->content.size};
+        entry->kind == CX_ENTRY_LINK ? cx_strdup(entry->target) : NULL, batch->content.size};
     batch->entries[batch->count].attributes.attributes = (cx_attributes){0};
     batch->entries[batch->count++].attributes.path = cx_strdup(entry->path);
     return true;

@@ -34,7 +34,7 @@ struct parent { /* the folder of a thread's last entry */
 
 struct batch { /* folders, links, and small files without extended attributes, for one thread */
     struct small {
-        cx_tar_kind kind;
+        cx_entry_kind kind;
         struct folder attributes;
         char *target; /* of a link */
         size_t start; /* of its content, which ends where the next begins */
@@ -85,14 +85,14 @@ void cx_extract_close_parent(struct parent *parent);
 
 /* ---- extract_rights.c */
 
-struct folder cx_extract_choose_attributes(cx_extract *extract, const cx_tar_entry *entry);
+struct folder cx_extract_choose_attributes(cx_extract *extract, const cx_file_entry *entry);
 bool cx_extract_set_attributes(const cx_extract *extract, int fd, const struct folder *attributes,
                                size_t *lost);
-void cx_extract_withhold(cx_extract *extract, const cx_tar_entry *entry, const char *reason);
+void cx_extract_withhold(cx_extract *extract, const cx_file_entry *entry, const char *reason);
 
 /* ---- extract_batch.c */
 
-bool cx_extract_begin_small(cx_extract *extract, const cx_tar_entry *entry, cx_err *err);
+bool cx_extract_begin_small(cx_extract *extract, const cx_file_entry *entry, cx_err *err);
 void cx_extract_drop_batch(void *job);
 /* Makes all that was written durable. */
 bool cx_extract_flush(cx_extract *extract, cx_err *err);

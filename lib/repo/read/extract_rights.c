@@ -28,7 +28,7 @@ static uint32_t find_id(cx_map *known, const char *name, bool is_group, int64_t 
     return (uint32_t)(here != NULL && *here >= 0 ? *here : id);
 }
 
-static void find_owner(cx_extract *extract, const cx_tar_entry *entry, struct folder *attributes)
+static void find_owner(cx_extract *extract, const cx_file_entry *entry, struct folder *attributes)
 {
     attributes->uid = find_id(extract->users, entry->user, false, entry->uid);
     attributes->gid = find_id(extract->groups, entry->group, true, entry->gid);
@@ -40,7 +40,7 @@ static void find_owner(cx_extract *extract, const cx_tar_entry *entry, struct fo
         attributes->gid = 0;
 }
 
-void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry)
+void cx_extract_see_folder(cx_extract *extract, const cx_file_entry *entry)
 {
     struct folder attributes = {0};
 
@@ -49,7 +49,7 @@ void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry)
         cx_extract_set_owner(extract, attributes.uid, attributes.gid);
 }
 
-void cx_extract_withhold(cx_extract *extract, const cx_tar_entry *entry, const char *reason)
+void cx_extract_withhold(cx_extract *extract, const cx_file_entry *entry, const char *reason)
 {
     cx_err why;
 
@@ -59,13 +59,13 @@ void cx_extract_withhold(cx_extract *extract, const cx_tar_entry *entry, const c
 
 /* The group that comes in the place of root's was among the others before. An ACL says of the group itself what it
  * may, so with one the group stays. */
-static void drop_root_owner(cx_extract *extract, const cx_tar_entry *entry,
+static void drop_root_owner(cx_extract *extract, const cx_file_entry *entry,
                             struct folder *attributes)
 {
     if (!extract->has_owner)
         cx_extract_set_owner(extract, attributes->uid, attributes->gid);
     if (extract->uid == 0 || attributes->uid != 0 ||
-        (extract->keeps_root && entry->kind != CX_TAR_LINK))
+        (extract->keeps_root && entry->kind != CX_ENTRY_LINK))
         return;
     attributes->uid = extract->uid;
     if (attributes->gid == 0 &&
@@ -77,7 +77,7 @@ static void drop_root_owner(cx_extract *extract, const cx_tar_entry *entry,
                         "it belonged to root, and now belongs to the directory's owner");
 }
 
-struct folder cx_extract_choose_attributes(cx_extract *extract, const cx_tar_entry *entry)
+struct folder cx_extract_choose_attributes(cx_extract *extract, const cx_file_entry *entry)
 {
     struct folder attributes = {
         .mode = entry->mode,
@@ -93,7 +93,7 @@ struct folder cx_extract_choose_attributes(cx_extract *extract, const cx_tar_ent
     if (extract->is_root)
         drop_root_owner(extract, entry, &attributes);
     /* On a directory these bits only choose the group of new files. */
-    if (entry->kind != CX_TAR_LINK && entry->kind != CX_TAR_FOLDER &&
+    if (entry->kind != CX_ENTRY_LINK && entry->kind != CX_ENTRY_FOLDER &&
         (attributes.mode & (S_ISUID | S_ISGID)) != 0) {
         attributes.mode &= 01777;
         cx_extract_withhold(extract, entry, "its set-uid and set-gid bits are gone");
@@ -142,7 +142,7 @@ bool cx_extract_may_have_writers(int fd)
 }
 
 /* Only a fresh file may get rights beyond its owner's. And cx_attributes_apply removes only ACLs. */
-static bool can_take_rights(const cx_tar_entry *entry, const cx_attributes *present)
+static bool can_take_rights(const cx_file_entry *entry, const cx_attributes *present)
 {
     CX_AUTO(cx_attributes_free) cx_attributes harmless = {0};
 
@@ -156,7 +156,7 @@ static bool can_take_rights(const cx_tar_entry *entry, const cx_attributes *pres
 }
 
 /* Tells whether a file has the owner, mode and attributes of the entry. */
-static bool has_rights(cx_extract *extract, const cx_tar_entry *entry, const struct stat *info,
+static bool has_rights(cx_extract *extract, const cx_file_entry *entry, const struct stat *info,
                        const cx_attributes *present)
 {
     struct folder wanted = {.uid = geteuid(), .gid = info->st_gid};
@@ -171,7 +171,7 @@ static bool has_rights(cx_extract *extract, const cx_tar_entry *entry, const str
            present->count == (entry->attributes != NULL ? entry->attributes->count : 0);
 }
 
-cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd,
+cx_fit cx_extract_compare(cx_extract *extract, const cx_file_entry *entry, int fd,
                           const struct stat *info)
 {
     CX_AUTO(cx_attributes_free) cx_attributes present = {0};
@@ -189,7 +189,7 @@ cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd
     return is_right || can_take_rights(entry, &present) ? CX_FIT_ADJUSTABLE : CX_FIT_NONE;
 }
 
-static bool adjust_file(cx_extract *extract, const cx_tar_entry *entry, int fd)
+static bool adjust_file(cx_extract *extract, const cx_file_entry *entry, int fd)
 {
     const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT},
                                       {(time_t)entry->mtime_seconds, (long)entry->mtime_ns}};
@@ -209,7 +209,7 @@ static bool adjust_file(cx_extract *extract, const cx_tar_entry *entry, int fd)
     return cx_extract_set_attributes(extract, fd, &extract->attributes, &extract->lost);
 }
 
-bool cx_extract_adjust(cx_extract *extract, const cx_tar_entry *entry, int fd, cx_err *err)
+bool cx_extract_adjust(cx_extract *extract, const cx_file_entry *entry, int fd, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
     CX_AUTO(cx_fd_close) int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);

@@ -70,7 +70,7 @@ static bool read_lists(struct listing *listing, cx_bytes lists, bool is_folder, 
 
 static void name_packs(struct listing *listing, cx_bytes ids, cx_index_entry *entry)
 {
-    const cx_catalog *files = entry->tar.kind == CX_TAR_FILE ? listing->lister->files : NULL;
+    const cx_catalog *files = entry->meta.kind == CX_ENTRY_FILE ? listing->lister->files : NULL;
     const cx_catalog *catalog = files != NULL ? files : listing->catalog;
     uint32_t last = 0;
 
@@ -128,11 +128,11 @@ static bool list_entry(struct listing *listing, const cx_piece_id *piece, cx_lis
                        cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer from_lists = {0};
-    const bool is_folder = listed->tar.kind == CX_TAR_FOLDER;
+    const bool is_folder = listed->meta.kind == CX_ENTRY_FOLDER;
     const cx_reach reach = listing->scope == NULL
                                ? CX_REACH_INSIDE
                                : cx_scope_judge(listing->scope, current_path(listing), is_folder);
-    cx_index_entry entry = {.component = listing->component, .tar = listed->tar};
+    cx_index_entry entry = {.component = listing->component, .meta = listed->meta};
     cx_buffer *ids = listed->are_lists ? &from_lists : &listed->ids;
 
     if (++listing->entries > CX_WALK_ENTRIES_MAX + CX_MANIFEST_COMPONENTS_MAX)
@@ -148,7 +148,7 @@ static bool list_entry(struct listing *listing, const cx_piece_id *piece, cx_lis
     if (listed->are_lists &&
         !read_lists(listing, cx_buffer_bytes(&listed->ids), is_folder, reach, ids, err))
         return false;
-    entry.tar.path = current_path(listing);
+    entry.meta.path = current_path(listing);
     memcpy(entry.sha256, listed->sha256, sizeof entry.sha256);
     if (listing->lister->names_packs)
         name_packs(listing, cx_buffer_bytes(ids), &entry);
@@ -171,9 +171,9 @@ static bool list_lines(struct listing *listing, const cx_piece_id *id, cx_bytes 
             return cx_wrap(err, "component %s, /%s", listing->component, current_path(listing));
         }
         cx_buffer_add_text(&listing->path, folder_size > 0 ? "/" : "");
-        cx_buffer_add_text(&listing->path, listed.tar.path);
-        if ((listing->path.size >= CX_TAR_PATH_MAX &&
-             !cx_tar_check_path(current_path(listing), err)) ||
+        cx_buffer_add_text(&listing->path, listed.meta.path);
+        if ((listing->path.size >= CX_ENTRY_PATH_MAX &&
+             !cx_entry_check_path(current_path(listing), err)) ||
             !list_entry(listing, id, &listed, err))
             return false;
         listing->path.data[listing->path.size = folder_size] = '\0';

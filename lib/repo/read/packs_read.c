@@ -135,12 +135,12 @@ static void plan_entries(struct reading *reading, cx_buffer *first)
         const cx_content_entry *entry = &index->entries[i];
         uint32_t pack;
 
-        if (reading->known != NULL && entry->kind == CX_TAR_FILE)
+        if (reading->known != NULL && entry->kind == CX_ENTRY_FILE)
             cx_map_put(reading->known, entry->path, reading);
         if (!is_wanted(reading, entry))
             continue;
         if (entry->piece_count == 0) {
-            cx_numbers_add(entry->kind == CX_TAR_HARD_LINK ? &reading->hard_links : first, i);
+            cx_numbers_add(entry->kind == CX_ENTRY_HARD_LINK ? &reading->hard_links : first, i);
             continue;
         }
         pack = entry->piece_count == 1 ? find_pack(reading, entry->pieces) : 0;
@@ -318,7 +318,7 @@ static bool read_entry(struct reading *reading, uint32_t number, cx_err *err)
         return report_lost(reading, entry->path, err);
     }
     if ((sink != NULL && !sink->begin(sink->arg, entry->listed, err)) ||
-        (entry->kind == CX_TAR_FILE && !read_file(reading, entry, &attempt, err)))
+        (entry->kind == CX_ENTRY_FILE && !read_file(reading, entry, &attempt, err)))
         return false;
     if (attempt.damage.code == 0)
         return sink == NULL || sink->end(sink->arg, err);

@@ -53,11 +53,11 @@ static bool scan_content(struct scan *scan, cx_tar_reader *tar, cx_index_entry *
         EVP_DigestUpdate(scan->digest, piece.data, piece.size);
         ends_segment = piece.data + piece.size == scan->content.data + scan->content.size;
     }
-    if (entry->tar.kind == CX_TAR_FILE)
+    if (entry->meta.kind == CX_ENTRY_FILE)
         EVP_DigestFinal_ex(scan->digest, entry->sha256, NULL);
     /* The padding of a command's output is a segment of its own. */
     entry->segment_count = scan->count - first +
-                           (ends_segment && entry->tar.size % TAR_BLOCK != 0 &&
+                           (ends_segment && entry->meta.size % TAR_BLOCK != 0 &&
                             scan->count < scan->component->segment_count);
     for (size_t i = 0; i < entry->segment_count; i++)
         cx_buffer_add(ids, scan->component->segments[first + i].id, CX_SEGMENT_ID_SIZE);
@@ -78,7 +78,7 @@ bool cx_segments_list(cx_repo *repo, const cx_manifest *manifest,
             CX_AUTO(cx_buffer_free) cx_buffer ids = {0};
             cx_index_entry entry = {.component = scan.component->name};
 
-            if (!cx_tar_next(tar, &entry.tar, &found, err) ||
+            if (!cx_tar_next(tar, &entry.meta, &found, err) ||
                 (found &&
                  (!scan_content(&scan, tar, &entry, &ids, err) || !each(&entry, arg, err))))
                 return false;

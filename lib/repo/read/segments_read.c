@@ -28,7 +28,7 @@ struct run {
 };
 
 struct listed { /* what the index says of a directory or link */
-    cx_tar_entry tar;
+    cx_file_entry meta;
     cx_list texts;
 };
 
@@ -287,22 +287,22 @@ static bool keep_listed(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     static const cx_attributes unknown = {.left_out = 1};
     struct reading *reading = arg;
-    const cx_tar_kind kind = entry->tar.kind;
+    const cx_entry_kind kind = entry->meta.kind;
     struct listed *listed;
 
     (void)err;
-    if ((kind != CX_TAR_FOLDER && kind != CX_TAR_LINK && kind != CX_TAR_HARD_LINK) ||
+    if ((kind != CX_ENTRY_FOLDER && kind != CX_ENTRY_LINK && kind != CX_ENTRY_HARD_LINK) ||
         strcmp(entry->component, reading->component->name) != 0 ||
-        cx_map_get(reading->listed, entry->tar.path) != NULL)
+        cx_map_get(reading->listed, entry->meta.path) != NULL)
         return true;
     listed = cx_alloc(1, sizeof *listed);
-    listed->tar = entry->tar;
-    listed->tar.path = keep_text(listed, entry->tar.path);
-    listed->tar.target = keep_text(listed, entry->tar.target);
-    listed->tar.user = keep_text(listed, entry->tar.user);
-    listed->tar.group = keep_text(listed, entry->tar.group);
-    listed->tar.attributes = kind == CX_TAR_FOLDER ? &unknown : NULL;
-    cx_map_put(reading->listed, entry->tar.path, listed);
+    listed->meta = entry->meta;
+    listed->meta.path = keep_text(listed, entry->meta.path);
+    listed->meta.target = keep_text(listed, entry->meta.target);
+    listed->meta.user = keep_text(listed, entry->meta.user);
+    listed->meta.group = keep_text(listed, entry->meta.group);
+    listed->meta.attributes = kind == CX_ENTRY_FOLDER ? &unknown : NULL;
+    cx_map_put(reading->listed, entry->meta.path, listed);
     return true;
 }
 
@@ -337,7 +337,7 @@ static bool replace_entry(struct reading *reading, const cx_content_entry *entry
     if (listed == NULL)
         spec->lost(spec->lost_arg, entry->component, entry->path, reason);
     return listed == NULL || sink == NULL ||
-           (sink->begin(sink->arg, &listed->tar, err) && sink->end(sink->arg, err));
+           (sink->begin(sink->arg, &listed->meta, err) && sink->end(sink->arg, err));
 }
 
 /* Whether the failure is one of a segment, and the caller wants to go on after it. */
@@ -409,7 +409,7 @@ static bool read_content(struct reading *reading, cx_tar_reader *tar, const cx_c
     }
 }
 
-static bool read_entry(struct reading *reading, cx_tar_reader *tar, cx_tar_entry *entry,
+static bool read_entry(struct reading *reading, cx_tar_reader *tar, cx_file_entry *entry,
                        const cx_content_entry *expected, cx_err *err)
 {
     const cx_content_sink *sink =
@@ -423,7 +423,7 @@ static bool read_entry(struct reading *reading, cx_tar_reader *tar, cx_tar_entry
     entry->is_sparse = expected->is_sparse;
     if (sink != NULL && !sink->begin(sink->arg, entry, err))
         return false;
-    if (entry->kind == CX_TAR_FILE)
+    if (entry->kind == CX_ENTRY_FILE)
         return read_content(reading, tar, expected, sink, err);
     return sink == NULL || sink->end(sink->arg, err);
 }
@@ -435,7 +435,7 @@ static bool read_run(struct reading *reading, cx_err *err)
     const char *name = reading->component->name;
 
     for (struct run *run = reading->run;; run->entry++) {
-        cx_tar_entry entry;
+        cx_file_entry entry;
         bool found = false;
 
         if (!cx_tar_next(tar, &entry, &found, err))

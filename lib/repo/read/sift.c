@@ -37,7 +37,7 @@ static bool may_have_wanted(const cx_scope *scope, const char *folder, cx_buffer
     CX_AUTO(cx_buffer_free) cx_buffer path = {0};
 
     for (char *line = (char *)text->data; line < (char *)text->data + text->size;) {
-        cx_tar_entry entry;
+        cx_file_entry entry;
 
         if (!cx_listing_skim(&line, &entry))
             return true;
@@ -45,7 +45,7 @@ static bool may_have_wanted(const cx_scope *scope, const char *folder, cx_buffer
         cx_buffer_add_text(&path, folder);
         cx_buffer_add_text(&path, folder[0] != '\0' ? "/" : "");
         cx_buffer_add_text(&path, entry.path);
-        if (cx_scope_judge(scope, (const char *)path.data, entry.kind == CX_TAR_FOLDER) !=
+        if (cx_scope_judge(scope, (const char *)path.data, entry.kind == CX_ENTRY_FOLDER) !=
             CX_REACH_NONE)
             return true;
     }
@@ -56,7 +56,7 @@ static bool may_have_wanted(const cx_scope *scope, const char *folder, cx_buffer
 static bool begins_by(cx_pieces *pieces, const cx_piece_id *id, const char *limit, bool *is_read)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    cx_tar_entry entry;
+    cx_file_entry entry;
 
     *is_read = *is_read && copy_piece(pieces, id, &text) &&
                cx_listing_skim(&(char *){(char *)text.data}, &entry);

@@ -163,12 +163,12 @@ static bool check_packs(const cx_verify_spec *spec, const cx_manifest *manifest,
 
 /* ---- content */
 
-static bool count_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool count_entry(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     struct counting *counting = arg;
 
     (void)err;
-    counting->files += entry->kind == CX_TAR_FILE;
+    counting->files += entry->kind == CX_ENTRY_FILE;
     counting->bytes += counting->last_bytes = entry->size;
     return true;
 }

@@ -95,7 +95,7 @@ static bool send_batch(cx_ahead *ahead, cx_err *err)
             free_batch(batch);
             return false;
         }
-        if (item.entry.kind != CX_TAR_FILE || item.content_bytes == 0 || item.is_known ||
+        if (item.entry.kind != CX_ENTRY_FILE || item.content_bytes == 0 || item.is_known ||
             item.vanished || item.snapshot != 0 || item.stream != 0)
             continue;
         bytes += item.content_bytes;

@@ -76,7 +76,7 @@ static bool take_database(const cx_walk_entry *entry, void *arg, cx_err *err)
     struct search *search = arg;
     cx_record cached, early = {.entry.identity = entry->identity};
 
-    if (entry->kind == CX_TAR_FILE &&
+    if (entry->kind == CX_ENTRY_FILE &&
         cx_cache_find(search->create->cache, search->part->component->name, entry->path, &cached) &&
         cached.is_database && cx_map_get(search->part->early, entry->path) == NULL &&
         (cx_identity_equal(&cached.entry.identity, &entry->identity) ||

@@ -291,13 +291,13 @@ static bool read_file(cx_item_reader *reader, cx_err *err)
 bool cx_item_read(cx_item_reader *reader, cx_record *item, cx_err *err)
 {
     reader->item = item;
-    item->is_known = item->entry.kind != CX_TAR_FILE;
+    item->is_known = item->entry.kind != CX_ENTRY_FILE;
     item->attributes = item->pieces = (cx_bytes){0};
     if (item->stream != 0)
         return read_stream(reader, item, err);
-    if (item->entry.kind == CX_TAR_FILE)
+    if (item->entry.kind == CX_ENTRY_FILE)
         return read_file(reader, err);
-    if (item->entry.kind != CX_TAR_LINK && item->entry.kind != CX_TAR_HARD_LINK)
+    if (item->entry.kind != CX_ENTRY_LINK && item->entry.kind != CX_ENTRY_HARD_LINK)
         read_attributes(reader, -1);
     return true;
 }

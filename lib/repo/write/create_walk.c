@@ -155,7 +155,7 @@ static void compare_item(struct walking *walking, cx_record *item)
         return;
     walking->kept_files +=
         cx_walk_type(entry.kind) == S_IFREG && cx_walk_type(cached.entry.kind) == S_IFREG;
-    if (entry.kind == CX_TAR_FOLDER && entry.identity.device != cached.entry.identity.device)
+    if (entry.kind == CX_ENTRY_FOLDER && entry.identity.device != cached.entry.identity.device)
         cx_map_put(walking->part->remounted, entry.path,
                    (void *)(uintptr_t)(cached.entry.identity.device + 1));
     item->share = cached.share;
@@ -179,7 +179,7 @@ static void compare_item(struct walking *walking, cx_record *item)
 /* A database counts as it was before the walk. The next backup then sees what has changed since. */
 static void compare_early(struct walking *walking, cx_record *item)
 {
-    const cx_record *early = walking->part->early != NULL && item->entry.kind == CX_TAR_FILE
+    const cx_record *early = walking->part->early != NULL && item->entry.kind == CX_ENTRY_FILE
                                  ? cx_map_get(walking->part->early, item->entry.path)
                                  : NULL;
 
@@ -222,24 +222,24 @@ static bool add_item(struct walking *walking, const cx_walk_entry *entry, uint32
     cx_record item = {.entry = *entry,
                       .mode = entry->identity.mode,
                       .stream = stream,
-                      .content_bytes = entry->kind == CX_TAR_FILE ? entry->identity.size : 0};
+                      .content_bytes = entry->kind == CX_ENTRY_FILE ? entry->identity.size : 0};
 
     if (!cx_create_check_time(walking->create, err))
         return false;
     cx_targets_renew(&walking->create->targets);
-    if (entry->kind == CX_TAR_FOLDER)
+    if (entry->kind == CX_ENTRY_FOLDER)
         refuse_inner_targets(walking, entry);
-    if (entry->kind == CX_TAR_LINK) {
+    if (entry->kind == CX_ENTRY_LINK) {
         note_unfollowed_link(walking, entry);
         show_link(walking, entry);
     }
     if (cx_walk_type(entry->kind) == S_IFREG)
         note_file(walking, entry->path);
-    part->files += entry->kind == CX_TAR_FILE;
-    if (entry->kind == CX_TAR_FILE && walking->create->search.what != NULL)
+    part->files += entry->kind == CX_ENTRY_FILE;
+    if (entry->kind == CX_ENTRY_FILE && walking->create->search.what != NULL)
         cx_progress_set(&walking->create->search, walking->create->search.done + 1, cx_now_ms());
     compare_early(walking, &item);
-    if (entry->kind == CX_TAR_FILE && !prepare_file(walking, &item, err))
+    if (entry->kind == CX_ENTRY_FILE && !prepare_file(walking, &item, err))
         return false;
     cx_records_add(walking->create->found, part->component->name, &item);
     /* A database that is saved as it is needs its journals. */
@@ -270,7 +270,7 @@ static bool add_streams(struct walking *walking, cx_err *err)
         CX_AUTO(cx_free) char *path = cx_strdup(component->streams[i].path);
         cx_walk_entry entry = cx_walk_new_file(path);
 
-        if (!cx_tar_check_path(path, err) || !add_item(walking, &entry, i + 1, err))
+        if (!cx_entry_check_path(path, err) || !add_item(walking, &entry, i + 1, err))
             return false;
     }
     return true;

@@ -67,10 +67,10 @@ static const char *find_owner_name(struct writing *writing, uint32_t id, bool is
     return writing->names[writing->name_count++].name;
 }
 
-static cx_tar_entry describe_item(struct writing *writing, const cx_record *item)
+static cx_file_entry describe_item(struct writing *writing, const cx_record *item)
 {
     const cx_file_identity *identity = &item->entry.identity;
-    cx_tar_entry entry = {
+    cx_file_entry entry = {
         .kind = item->entry.kind,
         .path = item->entry.path,
         .target = item->entry.target,
@@ -84,7 +84,7 @@ static cx_tar_entry describe_item(struct writing *writing, const cx_record *item
         .mtime_ns = identity->mtime.tv_nsec,
         .device_major = major(item->entry.device),
         .device_minor = minor(item->entry.device),
-        .is_sparse = item->entry.kind == CX_TAR_FILE && !item->is_database && identity->is_sparse,
+        .is_sparse = item->entry.kind == CX_ENTRY_FILE && !item->is_database && identity->is_sparse,
         .has_holes = item->has_holes,
         .has_changed = item->has_changed,
         .databases = item->databases,
@@ -118,7 +118,7 @@ static void follow_hard_link(struct writing *writing, cx_record *item)
             continue;
         }
         set_stand_in(writing, item->entry.target, item->entry.path);
-        item->entry.kind = CX_TAR_FILE;
+        item->entry.kind = CX_ENTRY_FILE;
         item->entry.target = NULL;
         item->is_known = false;
         return;
@@ -134,7 +134,7 @@ static void remember_item(const struct writing *writing, cx_record item)
         item.entry.identity.ctime_ns % 1000000000 == 0 ? SETTLE_WHOLE_SECONDS_MS : SETTLE_MS;
     const int64_t settled_ns = (writing->create->created->created_ms - settle_ms) * 1000000;
 
-    if (item.entry.kind == CX_TAR_FOLDER && cx_list_has(&part->unmounted, item.entry.path))
+    if (item.entry.kind == CX_ENTRY_FOLDER && cx_list_has(&part->unmounted, item.entry.path))
         item.entry.identity.device = (uintptr_t)cx_map_get(part->remounted, item.entry.path) - 1;
     item.is_known &=
         item.entry.identity.ctime_ns < settled_ns && item.entry.identity.wal_mtime_ns < settled_ns;
@@ -149,7 +149,7 @@ static void remember_unmounted(const cx_record *cached, void *arg)
 {
     const struct writing *writing = arg;
 
-    if (cached->entry.kind == CX_TAR_FILE &&
+    if (cached->entry.kind == CX_ENTRY_FILE &&
         cx_emptied_has(&writing->part->unmounted, cached->entry.path))
         remember_item(writing, (cx_record){.entry = cached->entry});
 }
@@ -177,11 +177,11 @@ static bool read_item(struct writing *writing, cx_record *item, cx_err *err)
 static bool write_item(struct writing *writing, cx_record *item, cx_err *err)
 {
     const cx_file_identity walked = item->entry.identity;
-    cx_tar_entry entry;
+    cx_file_entry entry;
 
     if (!cx_create_check_time(writing->create, err))
         return false;
-    if (item->entry.kind == CX_TAR_HARD_LINK)
+    if (item->entry.kind == CX_ENTRY_HARD_LINK)
         follow_hard_link(writing, item);
     if (item->is_known && !item->vanished &&
         cx_packer_reuse(writing->create->packer, item->pieces, item->content_bytes))
@@ -219,7 +219,7 @@ bool cx_create_write_part(struct create *create, struct part *part, cx_created_c
             !cx_records_read(create->found, &at, &component, &item, err) ||
             !write_item(&writing, &item, err))
             return false;
-        if (item.vanished || item.entry.kind != CX_TAR_FILE)
+        if (item.vanished || item.entry.kind != CX_ENTRY_FILE)
             continue;
         counted->files++;
         counted->bytes += item.content_bytes;

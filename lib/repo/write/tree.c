@@ -111,7 +111,7 @@ static bool store_lists(cx_tree *tree, cx_bytes ids, cx_buffer *lists, cx_err *e
 }
 
 /* Ends the last line of the innermost folder. */
-static bool end_line(cx_tree *tree, cx_tar_kind kind, const char *name, cx_bytes ids, cx_err *err)
+static bool end_line(cx_tree *tree, cx_entry_kind kind, const char *name, cx_bytes ids, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer lists = {0};
     struct folder *folder = tree->folder;
@@ -146,19 +146,19 @@ static bool leave_folder(cx_tree *tree, cx_err *err)
     tree->folder = left->above;
     cx_buffer_add(&tree->folder->lines, left->own_line.data, left->own_line.size);
     return store_lines(tree, left, err) &&
-           end_line(tree, CX_TAR_FOLDER, find_name(tree->folder, left->path),
+           end_line(tree, CX_ENTRY_FOLDER, find_name(tree->folder, left->path),
                     cx_buffer_bytes(&left->ids), err);
 }
 
-bool cx_tree_add(cx_tree *tree, const cx_tar_entry *entry, const uint8_t sha256[32],
+bool cx_tree_add(cx_tree *tree, const cx_file_entry *entry, const uint8_t sha256[32],
                  cx_bytes attributes, cx_bytes ids, cx_err *err)
 {
-    cx_tar_entry named = *entry;
+    cx_file_entry named = *entry;
 
     while ((named.path = find_name(tree->folder, entry->path)) == NULL)
         if (!leave_folder(tree, err))
             return false;
-    if (entry->kind == CX_TAR_FOLDER) {
+    if (entry->kind == CX_ENTRY_FOLDER) {
         enter_folder(tree, entry->path);
         cx_listing_begin(&named, sha256, attributes, &tree->folder->own_line);
         return true;

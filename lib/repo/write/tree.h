@@ -12,7 +12,7 @@ typedef struct cx_tree cx_tree;
 cx_tree *cx_tree_open(cx_packer *packer, const cx_cutter *cutter);
 void cx_tree_close(cx_tree **owner);
 /* The entry has its whole path. `attributes` are as in a listing, and `ids` are the pieces of a file. */
-CX_MUST_CHECK bool cx_tree_add(cx_tree *tree, const cx_tar_entry *entry, const uint8_t sha256[32],
+CX_MUST_CHECK bool cx_tree_add(cx_tree *tree, const cx_file_entry *entry, const uint8_t sha256[32],
                                cx_bytes attributes, cx_bytes ids, cx_err *err);
 /* Appends the `lists` of the component. */
 CX_MUST_CHECK bool cx_tree_finish(cx_tree *tree, cx_buffer *lists, cx_err *err);

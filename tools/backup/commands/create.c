@@ -155,7 +155,7 @@ static bool read_stdin(const cx_run *run, const char *filename, backup_content *
 {
     const char *path = filename != NULL ? filename + strspn(filename, "/") : "stdin";
 
-    if (!cx_tar_check_path(path, err))
+    if (!cx_entry_check_path(path, err))
         return cx_wrap(err, "--stdin-filename");
     content->stdin_path = path;
     content->commands = cx_alloc(1, sizeof *content->commands);

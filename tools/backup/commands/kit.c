@@ -164,7 +164,7 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     kit->backup_format = cx_exists(kit->paths[kit->root_count - 1]) ? KIT_BACKUP_FORMAT : 1;
 }
 
-static bool add_content(struct kit *kit, const cx_tar_entry *entry, cx_bytes content, cx_err *err)
+static bool add_content(struct kit *kit, const cx_file_entry *entry, cx_bytes content, cx_err *err)
 {
     uint8_t digest[CX_SHA256_SIZE];
     CX_AUTO(cx_free) char *hex = NULL;
@@ -180,7 +180,7 @@ static bool add_content(struct kit *kit, const cx_tar_entry *entry, cx_bytes con
 }
 
 static bool add_file(struct kit *kit, const cx_walk *walk, const cx_walk_entry *walked,
-                     const char *scratch, cx_tar_entry *entry, cx_err *err)
+                     const char *scratch, cx_file_entry *entry, cx_err *err)
 {
     CX_AUTO(cx_free) char *known_as = cx_walk_path(kit->roots, walked);
     const char *name = NULL;
@@ -217,7 +217,7 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
         return false;
     for (size_t i = 0; i < walk.count; i++) {
         const cx_walk_entry *walked = &walk.entries[i];
-        cx_tar_entry entry = {
+        cx_file_entry entry = {
             .kind = walked->kind,
             .path = walked->path,
             .target = walked->target,
@@ -225,8 +225,8 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
             .mtime_seconds = walked->identity.mtime.tv_sec,
         };
 
-        if (!(walked->kind == CX_TAR_FILE ? add_file(kit, &walk, walked, scratch, &entry, err)
-                                          : cx_tar_add(kit->tar, &entry, (cx_bytes){0}, err)))
+        if (!(walked->kind == CX_ENTRY_FILE ? add_file(kit, &walk, walked, scratch, &entry, err)
+                                            : cx_tar_add(kit->tar, &entry, (cx_bytes){0}, err)))
             return false;
     }
     return true;
@@ -234,8 +234,8 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
 
 static bool add_made(struct kit *kit, const char *path, mode_t mode, cx_bytes content, cx_err *err)
 {
-    cx_tar_entry entry = {
-        .kind = CX_TAR_FILE, .path = path, .mode = mode, .mtime_seconds = cx_wall_ms() / 1000};
+    cx_file_entry entry = {
+        .kind = CX_ENTRY_FILE, .path = path, .mode = mode, .mtime_seconds = cx_wall_ms() / 1000};
 
     return add_content(kit, &entry, content, err);
 }

@@ -54,7 +54,7 @@ static bool see_entry(const cx_walk_entry *entry, void *arg, cx_err *err)
 {
     bool *has_files = arg;
 
-    *has_files |= entry->kind != CX_TAR_FOLDER;
+    *has_files |= entry->kind != CX_ENTRY_FOLDER;
     return !*has_files || cx_fail(err, CX_EXISTS, "there is a file");
 }
 

@@ -64,7 +64,7 @@ static void add_file(struct sums *sums, const char *path, int64_t bytes)
 static bool add_entry(const cx_walk_entry *entry, void *arg, cx_err *err)
 {
     (void)err;
-    if (entry->kind == CX_TAR_FILE)
+    if (entry->kind == CX_ENTRY_FILE)
         add_file(arg, entry->path, entry->identity.size);
     return true;
 }

@@ -35,13 +35,13 @@ static bool add_row(const cx_index_entry *entry, void *arg, cx_err *err)
     char *text;
 
     (void)err;
-    if (!look_wants(side->look, entry->component, entry->tar.path))
+    if (!look_wants(side->look, entry->component, entry->meta.path))
         return true;
     if (side->count == side->capacity) {
         side->capacity = side->capacity * 2 + 256;
         side->rows = cx_realloc(side->rows, side->capacity, sizeof *side->rows);
     }
-    text = cx_format("%s/%s", entry->component, entry->tar.path);
+    text = cx_format("%s/%s", entry->component, entry->meta.path);
     text[size] = '\0';
     side->rows[side->count++] = (diff_row){text, text + size + 1, look_state_of(entry)};
     return true;

@@ -21,7 +21,7 @@ static bool read_version(cx_host_view *view, const diff_row *file, cx_buffer *co
 
         if (strcmp(entry->component, file->component) == 0 &&
             strcmp(entry->path, file->path) == 0 &&
-            (entry->kind == CX_TAR_FILE || entry->kind == CX_TAR_HARD_LINK))
+            (entry->kind == CX_ENTRY_FILE || entry->kind == CX_ENTRY_HARD_LINK))
             return cx_host_view_read_file(view, entry, TEXT_MAX, content, err);
     }
     return true;

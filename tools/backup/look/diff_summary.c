@@ -35,7 +35,7 @@ static size_t size_of_folder(const diff_change *change)
 {
     const char *path = change->row->path, *slash = strrchr(path, '/');
 
-    if (change->row->state.kind == CX_TAR_FOLDER)
+    if (change->row->state.kind == CX_ENTRY_FOLDER)
         return strlen(path);
     return slash != NULL ? (size_t)(slash - path) : 0;
 }
@@ -120,7 +120,7 @@ static bool is_whole_folder(const struct group *group)
 {
     const diff_change *first = &group->changes.items[0];
 
-    return first->row->state.kind == CX_TAR_FOLDER && first->old == NULL &&
+    return first->row->state.kind == CX_ENTRY_FOLDER && first->old == NULL &&
            strlen(first->row->path) == group->folder_size;
 }
 
@@ -282,7 +282,7 @@ void diff_add_change(cx_buffer *text, const diff_change *change)
 
     cx_buffer_addf(text, "%c ", "+-MU"[change->kind]);
     look_add_path(text, change->row->component, change->row->path);
-    cx_buffer_add_text(text, now->kind == CX_TAR_FOLDER ? "/" : "");
+    cx_buffer_add_text(text, now->kind == CX_ENTRY_FOLDER ? "/" : "");
     if (change->kind == DIFF_METADATA && old->mode != now->mode)
         cx_buffer_addf(text, "  mode %04o -> %04o", old->mode, now->mode);
     if (change->kind == DIFF_METADATA && (old->uid != now->uid || old->gid != now->gid))

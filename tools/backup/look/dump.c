@@ -13,7 +13,7 @@ static bool is_path(const cx_content_entry *entry, void *arg)
     return strcmp(entry->path, arg) == 0;
 }
 
-static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool begin_entry(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     (void)err;
     if (entry->has_changed)
@@ -100,7 +100,7 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
         !cx_host_view_index(&view, &index, err) ||
         (entry = find_entry(&look, &index, view.main->manifest->id, err)) == NULL)
         return false;
-    if (entry->kind != CX_TAR_FILE && entry->kind != CX_TAR_HARD_LINK)
+    if (entry->kind != CX_ENTRY_FILE && entry->kind != CX_ENTRY_HARD_LINK)
         return cx_fail(err, CX_INVALID, "%s is not a file", entry->path) ||
                cx_hint(err, "sudo caxton backup ls --path shows it, and sudo caxton restore --path "
                             "restores it");

@@ -50,15 +50,15 @@ static struct history *history_of(struct finder *finder, const cx_index_entry *e
 {
     const char *name = finder->stored->name;
     CX_AUTO(cx_free)
-    char *key = cx_format("%s/%s/%s", name != NULL ? name : "", entry->component, entry->tar.path);
+    char *key = cx_format("%s/%s/%s", name != NULL ? name : "", entry->component, entry->meta.path);
     struct history *history = cx_map_get(finder->by_key, key);
 
     if (history != NULL)
         return history;
     history = cx_alloc(1, sizeof *history);
     history->name = name;
-    look_add_path(&history->text, entry->component, entry->tar.path);
-    cx_buffer_add_text(&history->text, entry->tar.kind == CX_TAR_FOLDER ? "/\n" : "\n");
+    look_add_path(&history->text, entry->component, entry->meta.path);
+    cx_buffer_add_text(&history->text, entry->meta.kind == CX_ENTRY_FOLDER ? "/\n" : "\n");
     cx_map_put(finder->by_key, key, history);
     finder->histories = cx_realloc(finder->histories, finder->count + 1, sizeof(struct history *));
     return finder->histories[finder->count++] = history;
@@ -104,11 +104,11 @@ static bool note_entry(const cx_index_entry *entry, void *arg, cx_err *err)
 {
     static const char *const words[] = {"none", "metadata", "content"}; /* by look_change */
     struct finder *finder = arg;
-    const char *slash = strrchr(entry->tar.path, '/');
+    const char *slash = strrchr(entry->meta.path, '/');
     const char *here = finder->look.source.glob_here;
 
-    if (!look_wants(&finder->look, entry->component, entry->tar.path) &&
-        !(here != NULL && cx_scope_names(here, entry->tar.path)) &&
+    if (!look_wants(&finder->look, entry->component, entry->meta.path) &&
+        !(here != NULL && cx_scope_names(here, entry->meta.path)) &&
         !(finder->is_name && slash != NULL && cx_scope_names(finder->look.source.glob, slash + 1)))
         return true;
 
@@ -121,10 +121,10 @@ static bool note_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     bool is_new = history->seen == 0;
 
     /* The content of a hard link stands with the file's first name. */
-    if (state.kind == CX_TAR_HARD_LINK && history->mtime_seconds != entry->tar.mtime_seconds)
+    if (state.kind == CX_ENTRY_HARD_LINK && history->mtime_seconds != entry->meta.mtime_seconds)
         change = LOOK_CONTENT;
     history->state = state;
-    history->mtime_seconds = entry->tar.mtime_seconds;
+    history->mtime_seconds = entry->meta.mtime_seconds;
     history->seen = finder->searched;
     if (!finder->look.run->table)
         return print_match(finder, entry, is_new ? "added" : words[change], err);

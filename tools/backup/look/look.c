@@ -53,15 +53,15 @@ bool look_entry_json(const cx_index_entry *entry, json_t **json, cx_err *err)
 
 look_state look_state_of(const cx_index_entry *entry)
 {
-    const cx_tar_entry *tar = &entry->tar;
-    const uint32_t device[] = {tar->device_major, tar->device_minor};
-    look_state state = {tar->kind, tar->mode, tar->size, tar->uid, tar->gid, {0}};
+    const cx_file_entry *meta = &entry->meta;
+    const uint32_t device[] = {meta->device_major, meta->device_minor};
+    look_state state = {meta->kind, meta->mode, meta->size, meta->uid, meta->gid, {0}};
 
-    if (tar->kind == CX_TAR_FILE)
+    if (meta->kind == CX_ENTRY_FILE)
         memcpy(state.digest, entry->sha256, sizeof state.digest);
-    else if (tar->kind == CX_TAR_LINK || tar->kind == CX_TAR_HARD_LINK)
-        cx_sha256(cx_bytes_of(tar->target), state.digest);
-    else if (tar->kind == CX_TAR_CHARACTER_DEVICE || tar->kind == CX_TAR_BLOCK_DEVICE)
+    else if (meta->kind == CX_ENTRY_LINK || meta->kind == CX_ENTRY_HARD_LINK)
+        cx_sha256(cx_bytes_of(meta->target), state.digest);
+    else if (meta->kind == CX_ENTRY_CHARACTER_DEVICE || meta->kind == CX_ENTRY_BLOCK_DEVICE)
         memcpy(state.digest, device, sizeof device);
     return state;
 }

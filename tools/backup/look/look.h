@@ -31,7 +31,7 @@ CX_MUST_CHECK bool look_entry_json(const cx_index_entry *entry, json_t **json, c
 
 /* What is compared of an entry. */
 typedef struct look_state {
-    cx_tar_kind kind;
+    cx_entry_kind kind;
     mode_t mode;
     int64_t size, uid, gid;
     uint8_t digest[32]; /* of a file's content, a link's target, or a device's numbers */

@@ -22,18 +22,18 @@ static void close_listing(struct listing *listing)
     look_close(&listing->look);
 }
 
-static void add_mode(cx_buffer *out, const cx_tar_entry *tar)
+static void add_mode(cx_buffer *out, const cx_file_entry *meta)
 {
     static const char kinds[] = {
-        [CX_TAR_FILE] = '-',         [CX_TAR_FOLDER] = 'd', [CX_TAR_LINK] = 'l',
-        [CX_TAR_HARD_LINK] = 'h',    [CX_TAR_PIPE] = 'p',   [CX_TAR_CHARACTER_DEVICE] = 'c',
-        [CX_TAR_BLOCK_DEVICE] = 'b',
+        [CX_ENTRY_FILE] = '-',         [CX_ENTRY_FOLDER] = 'd', [CX_ENTRY_LINK] = 'l',
+        [CX_ENTRY_HARD_LINK] = 'h',    [CX_ENTRY_PIPE] = 'p',   [CX_ENTRY_CHARACTER_DEVICE] = 'c',
+        [CX_ENTRY_BLOCK_DEVICE] = 'b',
     };
 
-    cx_buffer_add(out, &kinds[tar->kind], 1);
+    cx_buffer_add(out, &kinds[meta->kind], 1);
     for (int who = 2; who >= 0; who--) {
-        mode_t bits = tar->mode >> (3 * who);
-        const char *last = ((tar->mode >> who) & S_ISVTX) == 0 ? "-x" : who == 0 ? "Tt" : "Ss";
+        mode_t bits = meta->mode >> (3 * who);
+        const char *last = ((meta->mode >> who) & S_ISVTX) == 0 ? "-x" : who == 0 ? "Tt" : "Ss";
 
         cx_buffer_addf(out, "%c%c%c", bits & 4 ? 'r' : '-', bits & 2 ? 'w' : '-', last[bits & 1]);
     }
@@ -53,9 +53,9 @@ static void add_owner(cx_buffer *out, const char *name, int64_t number)
 /* As ls -lR: the directory stands above its entries, so that lines stay short. */
 static void add_line(struct listing *listing, const cx_index_entry *entry, cx_buffer *out)
 {
-    const cx_tar_entry *tar = &entry->tar;
-    const char *slash = strrchr(tar->path, '/'), *name = slash != NULL ? slash + 1 : tar->path;
-    CX_AUTO(cx_free) char *above = cx_strndup(tar->path, (size_t)(name - tar->path));
+    const cx_file_entry *meta = &entry->meta;
+    const char *slash = strrchr(meta->path, '/'), *name = slash != NULL ? slash + 1 : meta->path;
+    CX_AUTO(cx_free) char *above = cx_strndup(meta->path, (size_t)(name - meta->path));
     CX_AUTO(cx_buffer_free) cx_buffer folder = {0};
     char size[LOOK_TEXT_SIZE], time[LOOK_TEXT_SIZE];
 
@@ -67,17 +67,17 @@ static void add_line(struct listing *listing, const cx_index_entry *entry, cx_bu
         cx_buffer_clear(&listing->folder);
         cx_buffer_add(&listing->folder, folder.data, folder.size);
     }
-    add_mode(out, tar);
-    add_owner(out, tar->user, tar->uid);
-    add_owner(out, tar->group, tar->gid);
-    cx_buffer_addf(out, " %5s %.16s ", look_size(tar->size, size),
-                   cx_time_for_people(tar->mtime_seconds, time));
+    add_mode(out, meta);
+    add_owner(out, meta->user, meta->uid);
+    add_owner(out, meta->group, meta->gid);
+    cx_buffer_addf(out, " %5s %.16s ", look_size(meta->size, size),
+                   cx_time_for_people(meta->mtime_seconds, time));
     cx_add_for_people(out, name);
-    if (tar->kind == CX_TAR_LINK || tar->kind == CX_TAR_HARD_LINK) {
-        cx_buffer_add_text(out, tar->kind == CX_TAR_LINK ? " -> " : " link to ");
-        look_add_path(out, tar->kind == CX_TAR_LINK ? "" : entry->component, tar->target);
+    if (meta->kind == CX_ENTRY_LINK || meta->kind == CX_ENTRY_HARD_LINK) {
+        cx_buffer_add_text(out, meta->kind == CX_ENTRY_LINK ? " -> " : " link to ");
+        look_add_path(out, meta->kind == CX_ENTRY_LINK ? "" : entry->component, meta->target);
     }
-    cx_buffer_add_text(out, tar->has_changed ? "  (changed while it was read)\n" : "\n");
+    cx_buffer_add_text(out, meta->has_changed ? "  (changed while it was read)\n" : "\n");
 }
 
 /* Each backup gets a heading. */
@@ -98,7 +98,7 @@ static bool print_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     CX_AUTO(cx_json_free) json_t *json = NULL;
 
-    if (!look_wants(&listing->look, entry->component, entry->tar.path))
+    if (!look_wants(&listing->look, entry->component, entry->meta.path))
         return true;
     if (listing->id == NULL || strcmp(listing->id, manifest->id) != 0)
         begin_backup(listing, manifest, &text);

@@ -191,7 +191,7 @@ static bool try_to_open(const struct survey *survey, cx_repo *repo, const cx_man
         return false;
     }
     for (size_t i = 0; i < index.count; i++)
-        if (index.entries[i].kind == CX_TAR_FILE && index.entries[i].size > 0 &&
+        if (index.entries[i].kind == CX_ENTRY_FILE && index.entries[i].size > 0 &&
             (smallest == NULL || index.entries[i].size < smallest->size))
             smallest = &index.entries[i];
 

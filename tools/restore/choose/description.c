@@ -273,7 +273,7 @@ bool restore_take_certificate(const cx_run *run, const restore_job *job, cx_err 
         CX_AUTO(cx_free) char *folder = restore_parent(path);
         const cx_content_entry *entry = restore_find_entry(job, cx_manifest_description, saved);
 
-        if (path[0] == '\0' || entry == NULL || entry->kind != CX_TAR_FILE || cx_exists(path) ||
+        if (path[0] == '\0' || entry == NULL || entry->kind != CX_ENTRY_FILE || cx_exists(path) ||
             is_in_saved_paths(job->service, path))
             continue;
         if (!restore_check_way(job, path, err) ||

@@ -136,7 +136,7 @@ bool restore_check_way(const restore_job *job, const char *path, cx_err *err)
 /* No backup has a link in the place of a described path. The next restore would follow it. */
 static bool check_kind(const restore_job *job, const cx_content_entry *entry, cx_err *err)
 {
-    if (entry->kind != CX_TAR_LINK || job->backup->is_roots)
+    if (entry->kind != CX_ENTRY_LINK || job->backup->is_roots)
         return true;
     cx_fail(err, CX_INVALID, "in backup %s, /%s is a link; nothing was restored",
             job->backup->manifest->id, entry->path);
@@ -179,7 +179,7 @@ static void spare_read_only_path(restore_job *job, const char *path)
         CX_AUTO(cx_free) char *live = cx_format("/%s", entry->path);
 
         if (cx_source_is_below(live, path) && restore_wants(job, entry->path))
-            restore_spare_read_only(job, entry, live, entry->kind != CX_TAR_LINK);
+            restore_spare_read_only(job, entry, live, entry->kind != CX_ENTRY_LINK);
     }
 }
 
@@ -215,13 +215,13 @@ static bool lay_out_service(restore_job *job, cx_err *err)
                 cx_list_add(&job->absent, path);
         } else if (!check_kind(job, entry, err) || !restore_check_way(job, path, err)) {
             return false;
-        } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
+        } else if (entry->kind == CX_ENTRY_FOLDER && is_folder(path)) {
             if (!restore_plan_merge(job, path, path + 1, err))
                 return false;
         } else if (restore_is_read_only(path)) {
             spare_read_only_path(job, path);
         } else {
-            add_place(job, path, entry->path, entry->kind != CX_TAR_FOLDER);
+            add_place(job, path, entry->path, entry->kind != CX_ENTRY_FOLDER);
         }
     }
     return true;

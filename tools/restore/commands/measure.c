@@ -38,11 +38,11 @@ static void free_measurement(struct measurement *measurement)
 }
 
 /* Nobody knows how much of a sparse file is holes, so it does not count. */
-static int64_t measure_entry(const cx_tar_entry *entry)
+static int64_t measure_entry(const cx_file_entry *entry)
 {
-    if (entry->kind == CX_TAR_FOLDER)
+    if (entry->kind == CX_ENTRY_FOLDER)
         return BLOCK_BYTES;
-    if (entry->kind != CX_TAR_FILE || entry->is_sparse)
+    if (entry->kind != CX_ENTRY_FILE || entry->is_sparse)
         return 0;
     return (entry->size / BLOCK_BYTES + (entry->size % BLOCK_BYTES > 0)) * BLOCK_BYTES;
 }
@@ -52,18 +52,18 @@ static bool add_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     struct measurement *measurement = arg;
     const cx_list *without = &measurement->option->without;
     const bool is_of_host = strcmp(entry->component, cx_manifest_files) == 0;
-    const int64_t bytes = measure_entry(&entry->tar);
+    const int64_t bytes = measure_entry(&entry->meta);
 
     (void)err;
     for (size_t i = 0; is_of_host && i < without->count; i++)
-        if (cx_source_is_below(entry->tar.path, without->items[i] + (without->items[i][0] == '/')))
+        if (cx_source_is_below(entry->meta.path, without->items[i] + (without->items[i][0] == '/')))
             return true;
     measurement->files++;
     measurement->bytes += bytes;
     if (strcmp(entry->component, cx_manifest_streams) == 0) /* a dump is stored, and then loaded */
         measurement->bytes += bytes;
     if (is_of_host && measurement->option->loans)
-        restore_loans_add(&measurement->loans, entry->tar.path, bytes);
+        restore_loans_add(&measurement->loans, entry->meta.path, bytes);
     return true;
 }
 

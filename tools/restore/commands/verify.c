@@ -60,7 +60,7 @@ static bool check_databases(struct verifying *verifying, cx_err *err)
         const cx_walk_entry *entry = &walk.entries[i];
         const char *name;
         CX_AUTO(cx_fd_close)
-        int folder = entry->kind == CX_TAR_FILE ? cx_walk_open_folder(&walk, entry, &name) : -1;
+        int folder = entry->kind == CX_ENTRY_FILE ? cx_walk_open_folder(&walk, entry, &name) : -1;
         cx_err failure;
 
         if (folder < 0 || !cx_snapshot_is_database(folder, name))
@@ -97,7 +97,7 @@ static void check_files(struct verifying *verifying, const restore_backup *backu
         cx_content_entry *entry = &backup->index.entries[i];
         cx_err failure;
 
-        if (entry->kind != CX_TAR_FILE || !is_compared(entry->component, is_target))
+        if (entry->kind != CX_ENTRY_FILE || !is_compared(entry->component, is_target))
             continue;
         verifying->files++;
         if (!restore_compare_file(backup, entry, folder, &failure))

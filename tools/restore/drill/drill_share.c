@@ -70,7 +70,7 @@ static void choose_files(restore_job *job, const struct room *room, double bytes
         if (!restore_is_bulk(entry->component))
             continue;
         /* A file may bring a directory along. */
-        if (entry->kind != CX_TAR_FILE || (double)entry->size > bytes ||
+        if (entry->kind != CX_ENTRY_FILE || (double)entry->size > bytes ||
             count_room(room, entry) + room->block > space) {
             job->present.entries[i].state = RESTORE_LEFT_OUT;
             job->share.is_partial = true;

@@ -88,7 +88,7 @@ static bool take_files(restore_job *job, cx_extract *const *extracts, cx_err *er
             continue;
 
         restore_place *place = restore_place_of(job, entry, &below);
-        cx_tar_entry moved = *entry->listed;
+        cx_file_entry moved = *entry->listed;
         bool is_taken;
 
         restore_choose_owner(job, &moved);

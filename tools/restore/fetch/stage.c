@@ -45,7 +45,7 @@ static void free_restoring(struct restoring *restoring)
 }
 
 /* The entry of the folder that a place is: it counts where there is no old folder. */
-static void note_access(restore_place *place, const cx_tar_entry *entry)
+static void note_access(restore_place *place, const cx_file_entry *entry)
 {
     cx_attributes_free(&place->attributes);
     place->has_mode = true;
@@ -68,21 +68,21 @@ static bool check_time(struct restoring *restoring, cx_err *err)
     return !restoring->is_cut || cx_fail(err, CX_TIMEOUT, "the time for files is over");
 }
 
-static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool begin_entry(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     struct restoring *restoring = arg;
     const char *below = NULL;
     size_t at = 0;
     restore_place *place = restore_find_place(restoring->job, restoring->component,
                                               name_here(restoring->job, entry->path), &below, &at);
-    cx_tar_entry moved = *entry;
+    cx_file_entry moved = *entry;
 
     restoring->current = NULL;
     if (!check_time(restoring, err))
         return false;
     if (place == NULL)
         return true;
-    if (entry->kind == CX_TAR_HARD_LINK) {
+    if (entry->kind == CX_ENTRY_HARD_LINK) {
         const char *file = name_here(restoring->job, entry->target);
 
         if (strcmp(file, entry->path) == 0) /* it has the content already */
@@ -104,7 +104,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
         return true;
     if (entry->attributes != NULL && entry->attributes->left_out > 0)
         restoring->job->attributes_lost++; /* a directory that is there keeps its own */
-    else if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
+    else if (place->merged_into != NULL && entry->kind == CX_ENTRY_FOLDER &&
              restore_wants(restoring->job, entry->path))
         cx_map_put(restoring->job->folders, entry->path, place);
     if (entry->has_changed)
@@ -116,8 +116,8 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     if (restoring->last != NULL && restoring->last != restoring->extracts[at])
         cx_extract_close_files(restoring->last);
     restoring->current = restoring->last = restoring->extracts[at];
-    restoring->is_at_start = entry->kind == CX_TAR_FILE;
-    restoring->size = entry->kind == CX_TAR_FILE ? entry->size : -1;
+    restoring->is_at_start = entry->kind == CX_ENTRY_FILE;
+    restoring->size = entry->kind == CX_ENTRY_FILE ? entry->size : -1;
     return cx_extract_begin(restoring->current, &moved, err);
 }
 
@@ -277,7 +277,7 @@ static bool is_wanted(const cx_content_entry *entry, void *arg)
         return false;
     return restore_wants(restoring->job, entry->path) ||
            cx_map_get(restoring->job->stand_ins, entry->path) != NULL ||
-           (entry->kind == CX_TAR_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
+           (entry->kind == CX_ENTRY_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
 }
 
 static void note_head(void *arg, const cx_content_head *head)
@@ -363,7 +363,7 @@ static void mark_staged(restore_job *job)
 
     for (size_t i = 0; i < job->present.count; i++)
         if (job->present.entries[i].state == RESTORE_TO_FETCH &&
-            index->entries[i].kind != CX_TAR_FOLDER)
+            index->entries[i].kind != CX_ENTRY_FOLDER)
             job->present.entries[i].state = RESTORE_STAGED;
 }
 

@@ -66,7 +66,7 @@ static bool rewind_file(void *arg, cx_err *err)
     return true;
 }
 
-static bool begin_file(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool begin_file(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     (void)entry;
     return rewind_file(arg, err);
@@ -178,7 +178,7 @@ bool restore_is_same_database(const char *path, const struct stat *info,
     return take_snapshot(path, info, copy, &ignored) && has_digest(copy, entry);
 }
 
-static bool pass_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+static bool pass_entry(void *arg, const cx_file_entry *entry, cx_err *err)
 {
     (void)arg, (void)entry, (void)err;
     return true;

@@ -60,9 +60,9 @@ restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry,
     return restore_find_place(job, entry->component, entry->path, below, &at);
 }
 
-void restore_choose_owner(const restore_job *job, cx_tar_entry *entry)
+void restore_choose_owner(const restore_job *job, cx_file_entry *entry)
 {
-    const cx_tar_entry *project = job->project != NULL ? job->project->listed : NULL;
+    const cx_file_entry *project = job->project != NULL ? job->project->listed : NULL;
     const bool is_of_owner = project != NULL && project->uid == entry->uid &&
                              !cx_ends_with(project->path, "/_data") &&
                              cx_source_is_below(entry->path, project->path);

@@ -135,7 +135,7 @@ bool restore_wants(const restore_job *job, const char *path);
 /* Removes the names of the owner from a container's file, so that it gets the numbers of the backup: the names were the old
  * host's. The owner of the project's directory is a user of the host, and keeps the name there, except in a directory
  * below it to which a container writes. */
-void restore_choose_owner(const restore_job *job, cx_tar_entry *entry);
+void restore_choose_owner(const restore_job *job, cx_file_entry *entry);
 /* The entry's path below the place; "" for the place itself; NULL when it is none of this place. */
 const char *restore_path_below(const restore_place *place, const char *path);
 /* Of places that are within each other, the innermost. *at is its number. */

@@ -18,14 +18,14 @@ static bool is_as_saved(const cx_content_entry *entry, const char *live)
     struct stat info;
     cx_err ignored;
 
-    if (lstat(live, &info) < 0 || entry->kind == CX_TAR_HARD_LINK)
+    if (lstat(live, &info) < 0 || entry->kind == CX_ENTRY_HARD_LINK)
         return cx_exists(live);
     if ((info.st_mode & S_IFMT) != cx_walk_type(entry->kind))
         return false;
-    if (entry->kind == CX_TAR_LINK)
+    if (entry->kind == CX_ENTRY_LINK)
         return entry->listed != NULL && readlink(live, target, sizeof target - 1) > 0 &&
                strcmp(target, entry->listed->target) == 0;
-    return entry->kind != CX_TAR_FILE ||
+    return entry->kind != CX_ENTRY_FILE ||
            (info.st_size == entry->size &&
             (fd = open(live, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) >= 0 &&
             restore_compare_digest(fd, entry, &ignored));
@@ -64,7 +64,7 @@ bool restore_spare_read_only(restore_job *job, const cx_content_entry *entry, co
     if (read_only->mount == NULL)
         return false;
     cx_map_put(job->spared, entry->path, job);
-    if (entry->kind != CX_TAR_FOLDER || !cx_is_same_file(live, read_only->mount))
+    if (entry->kind != CX_ENTRY_FOLDER || !cx_is_same_file(live, read_only->mount))
         count_entry(read_only, entry, live);
     return true;
 }

@@ -29,7 +29,7 @@ static void find_databases(restore_job *job, cx_list *databases)
             restore_find_running_databases(folder, name, databases);
         }
         /* A pattern does not spell the directories on its way. */
-        if (index->entries[i].kind == CX_TAR_FOLDER && !restore_asks_for(job, path))
+        if (index->entries[i].kind == CX_ENTRY_FOLDER && !restore_asks_for(job, path))
             restore_find_running_databases(path, "", databases);
     }
 }

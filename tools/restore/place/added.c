@@ -262,11 +262,11 @@ static bool search_entry(struct search *search, const struct folder *folder, con
         return true;
     if (saved == NULL)
         return search_unsaved(search, folder, path, &info, err);
-    if (saved->kind == CX_TAR_FOLDER && S_ISDIR(info.stx_mode))
+    if (saved->kind == CX_ENTRY_FOLDER && S_ISDIR(info.stx_mode))
         return search_below(
             search, folder, path,
             folder->depth > 0 && is_mounted(folder, &info) ? other_mount : folder->reason, err);
-    if ((saved->kind != CX_TAR_FOLDER && !S_ISDIR(info.stx_mode)) ||
+    if ((saved->kind != CX_ENTRY_FOLDER && !S_ISDIR(info.stx_mode)) ||
         !restore_may_displace(job, path, S_ISLNK(info.stx_mode)))
         return true;
     if (!search_unsaved(search, folder, path, &info, err))
@@ -354,7 +354,7 @@ bool restore_find_added(restore_job *job, cx_err *err)
         CX_AUTO(cx_free) char *parent = restore_parent(entry->path);
 
         if (cx_map_get(search.saved, entry->path) == entry &&
-            (entry->kind == CX_TAR_FOLDER || job->added.is_exact) &&
+            (entry->kind == CX_ENTRY_FOLDER || job->added.is_exact) &&
             (cx_map_get(search.saved, parent) == NULL || !restore_wants(job, parent)) &&
             !search_top(&search, entry, err))
             return false;

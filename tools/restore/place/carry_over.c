@@ -105,7 +105,7 @@ static bool open_entry(const cx_walk *walk, const cx_walk_entry *entry, int *fd,
 {
     CX_AUTO(cx_fd_close)
     int opened = cx_walk_open(
-        walk, entry, entry->kind == CX_TAR_FILE ? O_RDONLY | O_NONBLOCK | O_NOCTTY : O_PATH);
+        walk, entry, entry->kind == CX_ENTRY_FILE ? O_RDONLY | O_NONBLOCK | O_NOCTTY : O_PATH);
     struct stat info;
 
     if (opened < 0 && errno != ELOOP && errno != EXDEV && errno != ENOTDIR)
@@ -133,10 +133,10 @@ static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entr
         cx_faults_add(&job->left, NULL, entry->path, err);
         return true;
     }
-    if (entry->kind != CX_TAR_LINK)
+    if (entry->kind != CX_ENTRY_LINK)
         cx_attributes_read(fd, &attributes);
 
-    cx_tar_entry tar = {
+    cx_file_entry meta = {
         .kind = entry->kind,
         .path = entry->path,
         .target = entry->target,
@@ -149,8 +149,8 @@ static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entr
         .attributes = &attributes,
     };
 
-    return cx_extract_begin(extract, &tar, err) &&
-           (entry->kind != CX_TAR_FILE ||
+    return cx_extract_begin(extract, &meta, err) &&
+           (entry->kind != CX_ENTRY_FILE ||
             copy_content(fd, entry->path, extract, identity.size, err)) &&
            cx_extract_end(extract, err);
 }
@@ -221,11 +221,11 @@ bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
         size_t left = job->left.total;
 
         if (is_replaced(job, place, entry->path) &&
-            (entry->kind != CX_TAR_FOLDER || !is_only_parent(job, place, entry->path)))
+            (entry->kind != CX_ENTRY_FOLDER || !is_only_parent(job, place, entry->path)))
             continue;
         /* A second name keeps the old content if the first one is restored, or can't be copied. */
-        if (entry->kind == CX_TAR_HARD_LINK && !is_copied[entry->file]) {
-            entry->kind = CX_TAR_FILE;
+        if (entry->kind == CX_ENTRY_HARD_LINK && !is_copied[entry->file]) {
+            entry->kind = CX_ENTRY_FILE;
             cx_free(&entry->target);
         }
         if (!copy_entry(job, &walk, entry, extract, err))

@@ -496,7 +496,7 @@ static const cx_content_entry *find_top(const struct level *top)
     const cx_content_entry *entry = restore_find_entry(top->job, cx_manifest_files, top->path);
 
     return top->path[0] != '\0' && entry != NULL && entry->listed != NULL &&
-                   entry->kind == CX_TAR_FOLDER && restore_wants(top->job, entry->path)
+                   entry->kind == CX_ENTRY_FOLDER && restore_wants(top->job, entry->path)
                ? entry
                : NULL;
 }
@@ -505,7 +505,7 @@ static bool adjust_top(const struct level *top, const cx_content_entry *entry, c
 {
     restore_job *job = top->job;
     CX_AUTO(cx_extract_close) cx_extract *extract = NULL;
-    cx_tar_entry wanted = *entry->listed;
+    cx_file_entry wanted = *entry->listed;
 
     if (!restore_open_extract(job, top->place, top->place->inside, &extract, err))
         return false;

@@ -81,7 +81,7 @@ static void add_anchor(struct plan *plan, const char *path, size_t mount_size, s
 static bool plan_entry(struct plan *plan, const cx_content_entry *entry, const char *path,
                        cx_err *err)
 {
-    const bool is_folder = entry->kind == CX_TAR_FOLDER;
+    const bool is_folder = entry->kind == CX_ENTRY_FOLDER;
     const size_t known = plan->to_parent.size;
     CX_AUTO(cx_free)
     char *goal = path[0] != '\0' ? cx_path_join(plan->base, path) : cx_strdup(plan->base);

@@ -74,9 +74,9 @@ static const cx_content_entry *find_content(struct look *look, const char *path)
 {
     const cx_content_entry *entry = find_entry(look, path);
 
-    if (entry != NULL && entry->kind == CX_TAR_HARD_LINK)
+    if (entry != NULL && entry->kind == CX_ENTRY_HARD_LINK)
         entry = find_entry(look, entry->target);
-    return entry != NULL && entry->kind == CX_TAR_FILE ? entry : NULL;
+    return entry != NULL && entry->kind == CX_ENTRY_FILE ? entry : NULL;
 }
 
 /* Opens the directory of the file in the stage; -1: there is none. */
@@ -151,7 +151,7 @@ static bool is_database(struct look *look, const struct file *file)
 static bool has_saved_rights(const restore_job *job, const cx_content_entry *saved,
                              const struct stat *info)
 {
-    cx_tar_entry wanted = *saved->listed;
+    cx_file_entry wanted = *saved->listed;
     const struct passwd *owner;
 
     restore_choose_owner(job, &wanted);
@@ -326,7 +326,7 @@ bool restore_spare_held(restore_job *job, cx_err *err)
         const char *below;
         restore_place *place = restore_place_of(job, entry, &below);
 
-        if (place != NULL && entry->kind != CX_TAR_FOLDER &&
+        if (place != NULL && entry->kind != CX_ENTRY_FOLDER &&
             !restore_is_unchanged(&job->present, entry->path) &&
             !judge_file(&look, place, entry->path, entry->size, err))
             return false;

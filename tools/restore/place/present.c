@@ -146,7 +146,7 @@ static bool is_journal(const char *path)
 
 static bool has_target(int fd, const char *target)
 {
-    char found[CX_TAR_PATH_MAX];
+    char found[CX_ENTRY_PATH_MAX];
     const ssize_t size = readlinkat(fd, "", found, sizeof found);
 
     return size >= 0 &&
@@ -156,7 +156,7 @@ static bool has_target(int fd, const char *target)
 /* The digest of a file with holes among its pieces is not that of its content. */
 static bool may_be_right(const cx_content_entry *entry, int fd, const struct stat *info)
 {
-    if (entry->kind == CX_TAR_LINK)
+    if (entry->kind == CX_ENTRY_LINK)
         return S_ISLNK(info->st_mode) && has_target(fd, entry->listed->target);
     return S_ISREG(info->st_mode) && info->st_size == entry->size && !entry->listed->has_holes &&
            !is_journal(entry->path);
@@ -168,7 +168,7 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
     const cx_content_entry *entry = &search->job->backup->index.entries[number];
     restore_present_entry *present = &search->job->present.entries[number];
     const restore_present_entry before = *present;
-    cx_tar_entry wanted = *entry->listed;
+    cx_file_entry wanted = *entry->listed;
     struct stat info;
     size_t place;
     CX_AUTO(cx_fd_close) int fd = open_entry(search, entry, &place, &info);
@@ -188,7 +188,7 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
     const bool is_placed = search->finds == RESTORE_IN_PLACE &&
                            restore_placed_has_content(&search->job->recovery.placed, entry, &info);
 
-    if (!is_placed && (entry->kind == CX_TAR_HARD_LINK || !may_be_right(entry, fd, &info)))
+    if (!is_placed && (entry->kind == CX_ENTRY_HARD_LINK || !may_be_right(entry, fd, &info)))
         return true;
     restore_choose_owner(search->job, &wanted);
     present->fit = cx_extract_compare(search->extracts[place], &wanted, fd, &info);
@@ -197,9 +197,10 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
     if (present->fit == CX_FIT_NONE ||
         (search->finds == RESTORE_IN_PLACE && present->fit == CX_FIT_ADJUSTABLE &&
          cx_extract_may_have_writers(fd)) ||
-        (search->finds == RESTORE_IN_EARLIER && (entry->kind != CX_TAR_FILE || info.st_nlink > 1)))
+        (search->finds == RESTORE_IN_EARLIER &&
+         (entry->kind != CX_ENTRY_FILE || info.st_nlink > 1)))
         return true;
-    if (entry->size == 0 || entry->kind == CX_TAR_LINK || is_placed) {
+    if (entry->size == 0 || entry->kind == CX_ENTRY_LINK || is_placed) {
         present->state = search->finds;
         return true;
     }
@@ -225,8 +226,8 @@ static bool run_search(struct search *search, restore_state among, cx_err *err)
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
         if (job->present.entries[i].state == among && entry->listed != NULL &&
-            (entry->kind == CX_TAR_FILE || entry->kind == CX_TAR_LINK ||
-             entry->kind == CX_TAR_HARD_LINK) &&
+            (entry->kind == CX_ENTRY_FILE || entry->kind == CX_ENTRY_LINK ||
+             entry->kind == CX_ENTRY_HARD_LINK) &&
             !judge_entry(search, i, err))
             return false;
     }
@@ -336,7 +337,7 @@ bool restore_adjust_present(restore_job *job, cx_err *err)
         if (job->present.entries[i].fit != CX_FIT_ADJUSTABLE)
             continue;
 
-        cx_tar_entry wanted = *entry->listed;
+        cx_file_entry wanted = *entry->listed;
         struct stat info;
         size_t place;
         CX_AUTO(cx_fd_close) int fd = open_entry(&search, entry, &place, &info);
@@ -365,7 +366,7 @@ void restore_list_replaced(restore_job *job)
     for (size_t i = 0; i < index->count && paths->count < RESTORE_REMARKS_MAX; i++) {
         const cx_content_entry *entry = &index->entries[i];
 
-        if (entry->kind == CX_TAR_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
+        if (entry->kind == CX_ENTRY_FOLDER || strcmp(entry->component, cx_manifest_files) != 0 ||
             !restore_wants(job, entry->path) || restore_is_unchanged(&job->present, entry->path))
             continue;
 

@@ -55,7 +55,7 @@ static void add_file(struct disk *disk, const cx_content_entry *entry)
 {
     const int64_t block = disk->about.f_frsize;
 
-    if (entry->kind == CX_TAR_FILE && !entry->is_sparse)
+    if (entry->kind == CX_ENTRY_FILE && !entry->is_sparse)
         disk->needed += (double)(entry->size / block + (entry->size % block > 0)) * (double)block;
 }
 

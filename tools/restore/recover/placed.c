@@ -71,7 +71,7 @@ static void list_gone(const restore_placed *placed, const cx_content_index *inde
         struct item *item = find_item(placed, entry->path);
 
         if (item != NULL && strcmp(entry->component, cx_manifest_files) == 0 &&
-            item->record.is_folder == (entry->kind == CX_TAR_FOLDER))
+            item->record.is_folder == (entry->kind == CX_ENTRY_FOLDER))
             cx_map_put(saved, entry->path, item);
     }
     for (size_t cursor = 0; cx_map_next(placed->by_path, &cursor, &path, &value);)
@@ -231,7 +231,7 @@ bool restore_placed_has_digest(const restore_placed *placed, const char *path)
 bool restore_placed_has_content(const restore_placed *placed, const cx_content_entry *entry,
                                 const struct stat *info)
 {
-    return entry->kind == CX_TAR_FILE && restore_placed_is_intact(placed, entry->path, info) &&
+    return entry->kind == CX_ENTRY_FILE && restore_placed_is_intact(placed, entry->path, info) &&
            info->st_size == entry->size &&
            memcmp(find_item(placed, entry->path)->record.sha256, entry->sha256,
                   sizeof entry->sha256) == 0;
@@ -278,7 +278,7 @@ void restore_placed_add(restore_placed *placed, const cx_content_entry *entry,
     }
     item->entry = entry;
     item->version = version;
-    item->record.is_folder = entry->kind == CX_TAR_FOLDER;
+    item->record.is_folder = entry->kind == CX_ENTRY_FOLDER;
     item->record.is_tried = is_tried;
     item->record.coming_content =
         version.content != item->record.saved.content ? version.content : 0;

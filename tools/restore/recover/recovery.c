@@ -355,7 +355,7 @@ static bool clear_way(struct judge *judge, const restore_facts *facts, cx_err *e
     return move_away(judge, facts->path, held, facts->is_in_shared && !way.is_shared, err);
 }
 
-static bool give_rights(const struct judge *judge, const cx_tar_entry *entry,
+static bool give_rights(const struct judge *judge, const cx_file_entry *entry,
                         const struct statx *info, cx_err *err)
 {
     const struct passwd *user = entry->user != NULL ? getpwnam(entry->user) : NULL;
@@ -389,7 +389,7 @@ static void count_entry(struct judge *judge, const cx_content_entry *entry, rest
                                                  : NULL;
     const int64_t bytes = entry->is_sparse ? 0 : entry->size;
 
-    if (entry->kind == CX_TAR_FOLDER || fate == RESTORE_FATE_NONE || fate == RESTORE_FATE_RIGHTS)
+    if (entry->kind == CX_ENTRY_FOLDER || fate == RESTORE_FATE_NONE || fate == RESTORE_FATE_RIGHTS)
         return;
     *(fate == RESTORE_FATE_BACK ? &judge->files : &judge->aside_files) += 1;
     *(fate == RESTORE_FATE_BACK ? &judge->bytes : &judge->aside_bytes) += bytes;
@@ -447,7 +447,7 @@ static bool is_at_rest(const struct judge *judge, const cx_content_entry *entry,
                        const restore_facts *facts, const struct statx *info)
 {
     if (!facts->is_placed || facts->here != RESTORE_KIND_FILE || info->stx_nlink != 1 ||
-        entry->kind != CX_TAR_FILE || entry->listed == NULL)
+        entry->kind != CX_ENTRY_FILE || entry->listed == NULL)
         return false;
 
     const restore_record *record = restore_placed_find(judge->placed, entry->path);
@@ -473,7 +473,7 @@ static bool judge_entry(struct judge *judge, const cx_content_entry *entry, bool
 
     facts.saved = kind_of(cx_walk_type(entry->kind));
     facts.leads_nowhere =
-        entry->kind == CX_TAR_LINK && entry->listed != NULL && leads_nowhere(judge, entry);
+        entry->kind == CX_ENTRY_LINK && entry->listed != NULL && leads_nowhere(judge, entry);
     facts.is_placed =
         facts.saved != RESTORE_KIND_FOLDER && counts_as_placed(judge->placed, entry->path);
     fate = restore_decide_fate(&facts);
@@ -691,11 +691,11 @@ bool restore_keeps_numbers(const restore_recovery *recovery, const char *path)
     return is_below_any(recovery->by_number, path);
 }
 
-void restore_drop_foreign_bits(cx_tar_entry *entry, bool keeps_number)
+void restore_drop_foreign_bits(cx_file_entry *entry, bool keeps_number)
 {
     const char *user = entry->user ?: "", *group = entry->group ?: "";
 
-    if (entry->kind == CX_TAR_FOLDER)
+    if (entry->kind == CX_ENTRY_FOLDER)
         return;
     if ((entry->mode & S_ISUID) != 0 && (keeps_number || getpwnam(user) == NULL)) {
         const struct passwd *holder = getpwuid((uid_t)entry->uid);

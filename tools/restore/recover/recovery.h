@@ -57,5 +57,5 @@ bool restore_recovery_takes(const restore_recovery *recovery, const char *path);
 /* Whether a container writes there, which knows owners only by their numbers. */
 bool restore_keeps_numbers(const restore_recovery *recovery, const char *path);
 /* Takes the set-uid or set-gid bit from a program whose number is another account's on this host. */
-void restore_drop_foreign_bits(cx_tar_entry *entry, bool keeps_number);
+void restore_drop_foreign_bits(cx_file_entry *entry, bool keeps_number);
 void restore_recovery_free(restore_recovery *recovery);

@@ -95,7 +95,7 @@ static restore_role find_role(restore_repairs *repairs, const char *path, bool i
 static restore_role find_entry_role(restore_repairs *repairs, const cx_content_entry *entry)
 {
     return find_role(repairs, entry->path,
-                     entry->kind == CX_TAR_FILE && (entry->listed->mode & S_IXUSR) != 0);
+                     entry->kind == CX_ENTRY_FILE && (entry->listed->mode & S_IXUSR) != 0);
 }
 
 static bool may_stay_removed(restore_role role)
@@ -233,7 +233,7 @@ static void survey_folders(restore_repairs *repairs)
 
         if (entry->listed == NULL || strcmp(entry->component, cx_manifest_files) != 0)
             continue;
-        if (entry->kind == CX_TAR_FOLDER) {
+        if (entry->kind == CX_ENTRY_FOLDER) {
             CX_AUTO(cx_free) char *live = cx_format("/%s", entry->path);
 
             if (is_within || lstat(live, &info) < 0 || !S_ISDIR(info.st_mode))
@@ -365,7 +365,7 @@ static char *follow_folder(restore_repairs *repairs, const cx_content_entry *ent
     char *above = cx_map_count(repairs->missing) > 0 ? restore_parent(entry->path) : NULL;
     char *outcome = above != NULL ? cx_map_get(repairs->missing, above) : NULL;
 
-    if (outcome != NULL && entry->kind == CX_TAR_FOLDER)
+    if (outcome != NULL && entry->kind == CX_ENTRY_FOLDER)
         cx_map_put(repairs->missing, entry->path, outcome);
     return outcome;
 }

@@ -25,15 +25,15 @@ static uint64_t add_text(uint64_t sum, const char *text)
 
 restore_version restore_version_of(const cx_content_entry *entry)
 {
-    const cx_tar_entry *listed = entry->listed;
+    const cx_file_entry *listed = entry->listed;
     restore_version version = {0};
 
     if (listed == NULL)
         return version;
-    version.content = entry->kind == CX_TAR_FILE     ? restore_shorten_digest(entry->sha256)
-                      : entry->kind == CX_TAR_LINK   ? add_text(fnv_start, listed->target)
-                      : entry->kind == CX_TAR_FOLDER ? RESTORE_CONTENT_OF_FOLDER
-                                                     : RESTORE_CONTENT_OF_SPECIAL;
+    version.content = entry->kind == CX_ENTRY_FILE     ? restore_shorten_digest(entry->sha256)
+                      : entry->kind == CX_ENTRY_LINK   ? add_text(fnv_start, listed->target)
+                      : entry->kind == CX_ENTRY_FOLDER ? RESTORE_CONTENT_OF_FOLDER
+                                                       : RESTORE_CONTENT_OF_SPECIAL;
     version.rights = restore_digest_rights(listed->mode, (uid_t)listed->uid, (gid_t)listed->gid);
     version.rights = add_text(add_text(version.rights, listed->user ?: ""), listed->group ?: "");
     return version;

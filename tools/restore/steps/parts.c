@@ -130,7 +130,7 @@ static bool follow_link(restore_parts *parts, restore_part *part, const json_t *
             ? restore_find_entry(&part->job, cx_manifest_files, part->job.glob)
             : NULL;
 
-    if (link == NULL || link->kind != CX_TAR_LINK || link->listed == NULL)
+    if (link == NULL || link->kind != CX_ENTRY_LINK || link->listed == NULL)
         return true;
 
     const char *spelled = link->listed->target, *reason = "its link belongs to another user";

@@ -35,7 +35,7 @@ static size_t count_differing(restore_job *job)
 
     for (const cx_content_entry *entry = index->entries; entry < index->entries + index->count;
          entry++)
-        count += entry->kind != CX_TAR_FOLDER && restore_place_of(job, entry, &below) != NULL &&
+        count += entry->kind != CX_ENTRY_FOLDER && restore_place_of(job, entry, &below) != NULL &&
                  !restore_is_unchanged(&job->present, entry->path);
     return count;
 }

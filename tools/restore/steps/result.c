@@ -139,7 +139,7 @@ static void remark_on_path(const cx_run *run, const restore_job *job, const json
 
     if (job->glob[0] == '*' && !job->is_literal)
         cx_remark(run, "the pattern matches in every directory; ./ before it means this one");
-    if (job->earlier_job == NULL && (entry == NULL || entry->kind != CX_TAR_LINK) &&
+    if (job->earlier_job == NULL && (entry == NULL || entry->kind != CX_ENTRY_LINK) &&
         job->present.fetched_bytes == 0 &&
         count_replaced(job) + restore_count_adjusted(&job->present) == 0 &&
         restore_count_lacks(left_out) == 0 && job->backup->lost == NULL &&

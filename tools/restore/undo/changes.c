@@ -17,12 +17,12 @@ static enum change find_change(const restore_job *job, const cx_content_entry *e
                                struct stat *live)
 {
     CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
-    const cx_tar_entry *saved = entry->listed;
+    const cx_file_entry *saved = entry->listed;
 
     if (lstat(path, live) < 0)
         return CHANGE_CREATED;
-    if (entry->kind == CX_TAR_FOLDER ? !S_ISDIR(live->st_mode)
-                                     : !restore_is_unchanged(&job->present, entry->path))
+    if (entry->kind == CX_ENTRY_FOLDER ? !S_ISDIR(live->st_mode)
+                                       : !restore_is_unchanged(&job->present, entry->path))
         return CHANGE_REPLACED;
     return saved == NULL || S_ISLNK(live->st_mode) ||
                    ((live->st_mode & 07777) == saved->mode && live->st_uid == saved->uid &&
