@@ -17,6 +17,7 @@
 
 #include "base/io.h"
 #include "repo/files/beneath.h"
+#include "repo/files/tar.h"
 #include "repo/read/extract_private.h"
 
 static char *make_folder(void)
@@ -33,6 +34,83 @@ static void remove_folder(char **path)
 
     assert_true(cx_remove_tree(*path, &err));
     cx_free(path);
+}
+
+static void add_tar_member(cx_buffer *stream, char type, const char *content)
+{
+    static const char zeros[512];
+    char block[512] = "name";
+    unsigned sum = 0;
+
+    sprintf(block + 100, "0002640");
+    sprintf(block + 124, "%011zo", strlen(content));
+    sprintf(block + 148, "        %c", type);
+    memcpy(block + 257, "ustar\00000", 8);
+    for (size_t i = 0; i < sizeof block; i++)
+        sum += (uint8_t)block[i];
+    sprintf(block + 148, "%06o", sum);
+    cx_buffer_add(stream, block, sizeof block);
+    cx_buffer_add_text(stream, content);
+    cx_buffer_add(stream, zeros, -stream->size % 512);
+}
+
+struct pieces {
+    cx_bytes rest;
+    size_t size;
+};
+
+static bool give_piece(void *arg, cx_bytes *piece, cx_err *err)
+{
+    struct pieces *from = arg;
+
+    (void)err;
+    *piece =
+        (cx_bytes){from->rest.data, from->size < from->rest.size ? from->size : from->rest.size};
+    from->rest = (cx_bytes){piece->data + piece->size, from->rest.size - piece->size};
+    return true;
+}
+
+static void acls_and_modes_of_format_1_come_back_byte_for_byte(void **state)
+{
+    static const struct {
+        const char *key, *acl;
+    } rows[] = {
+        {"SCHILY.acl.access",
+         "user::rw-,user:4000000000:rw-:4000000000,group::rw-,mask::rw-,other::---"},
+        {"SCHILY.acl.access", "user::rw-,user:a#b:rw-:4000,group::r--,mask::rw-,other::---"},
+        {"SCHILY.acl.access", "user::rw-,group::r--,group:müller:rw-:4000,mask::rw-,other::---"},
+        {"SCHILY.acl.default", "user::rwx,group::r-x,other::---"},
+    };
+    CX_AUTO(cx_buffer_free) cx_buffer stream = {0};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_free)
+        char *records =
+            cx_format("13 mtime=1.5\n%zu %s=%s\n", strlen(rows[i].key) + strlen(rows[i].acl) + 5,
+                      rows[i].key, rows[i].acl);
+
+        add_tar_member(&stream, 'x', records);
+        add_tar_member(&stream, i < 3 ? '0' : '5', i < 2 ? "content" : "");
+    }
+    for (size_t size = 1; size <= stream.size; size++) {
+        struct pieces pieces = {cx_buffer_bytes(&stream), size};
+        CX_AUTO(cx_tar_close) cx_tar_reader *tar = cx_tar_open(give_piece, &pieces);
+
+        for (size_t i = 0; i < CX_COUNT(rows); i++) {
+            cx_file_entry entry;
+            cx_bytes content;
+            bool found;
+            cx_err err;
+
+            assert_true(cx_tar_next(tar, &entry, &found, &err) && found);
+            assert_int_equal(entry.attributes->count, 1);
+            assert_string_equal(entry.attributes->items[0].key, rows[i].key);
+            assert_string_equal((char *)entry.attributes->items[0].value, rows[i].acl);
+            assert_int_equal(entry.mode, 02640);
+            assert_true(i > 0 || cx_tar_content(tar, &content, &err)); /* the next is skipped */
+        }
+    }
 }
 
 /* stat(2) shows the mask in the group's place. */
@@ -335,6 +413,7 @@ static bool has_openat2(void)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(acls_and_modes_of_format_1_come_back_byte_for_byte),
         cmocka_unit_test(without_its_acl_a_file_is_open_to_nobody_else),
         cmocka_unit_test(a_path_that_leads_out_is_refused),
         openat2_test(nothing_is_written_through_a_link),

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <archive.h>
 #include <archive_entry.h>
@@ -68,26 +69,44 @@ void cx_tar_end(cx_tar_writer **owner)
 
 /* ---- reading */
 
+enum { BLOCK = 512, MODE_OFFSET = 100, TYPE_OFFSET = 156, HEADERS_MAX = 4 * CX_ATTRIBUTES_MAX };
+
 struct cx_tar_reader {
     struct archive *archive; /* NULL before the first entry */
     cx_tar_fill *fill;
     void *arg;
     bool has_fill_failed;
     cx_err fill_error;
+    cx_bytes rest;        /* of the last piece of `fill` */
+    uint64_t body_left;   /* bytes of content and padding that libarchive has not got */
+    cx_buffer headers;    /* what it has got after them */
     int64_t content_left; /* bytes of the entry that were not taken */
     char *path;
     cx_attributes attributes;
 };
 
+/* Headers are given block by block, so that `headers` holds those of one entry and nothing else. */
 static la_ssize_t give_piece(struct archive *archive, void *arg, const void **data)
 {
     cx_tar_reader *reader = arg;
-    cx_bytes piece = {0};
+    size_t size;
 
     (void)archive;
-    reader->has_fill_failed = !reader->fill(reader->arg, &piece, &reader->fill_error);
-    *data = piece.data;
-    return reader->has_fill_failed ? ARCHIVE_FATAL : (la_ssize_t)piece.size;
+    if (reader->headers.size > HEADERS_MAX)
+        reader->has_fill_failed =
+            !cx_fail(&reader->fill_error, CX_CORRUPT, "tar stream: a header is too long");
+    else if (reader->rest.size == 0)
+        reader->has_fill_failed = !reader->fill(reader->arg, &reader->rest, &reader->fill_error);
+    if (reader->has_fill_failed || reader->rest.size == 0)
+        return reader->has_fill_failed ? ARCHIVE_FATAL : 0;
+    size = MIN(reader->rest.size, reader->body_left ?: BLOCK - reader->headers.size % BLOCK);
+    *data = reader->rest.data;
+    reader->rest = (cx_bytes){reader->rest.data + size, reader->rest.size - size};
+    if (reader->body_left > 0)
+        reader->body_left -= size;
+    else
+        cx_buffer_add(&reader->headers, *data, size);
+    return (la_ssize_t)size;
 }
 
 static bool fail_reading(const cx_tar_reader *reader, cx_err *err)
@@ -108,29 +127,24 @@ static bool start_reading(cx_tar_reader *reader)
     return archive_read_open(reader->archive, reader, NULL, give_piece, NULL) == ARCHIVE_OK;
 }
 
-static void add_acl(struct archive_entry *header, int type, const char *key, cx_attributes *to)
+/* Takes them from the pax records "SIZE KEY=VALUE\n" before `end`. */
+static void read_attributes(const char *record, const char *end, cx_attributes *to)
 {
-    const int style = ARCHIVE_ENTRY_ACL_STYLE_EXTRA_ID | ARCHIVE_ENTRY_ACL_STYLE_SEPARATOR_COMMA;
-    CX_AUTO(cx_free) char *text = archive_entry_acl_to_text(header, NULL, type | style);
+    for (size_t size; record < end; record += size) {
+        char *blank;
+        const char *equals;
 
-    if (text != NULL)
-        cx_attributes_add(to, key, cx_bytes_of(text));
-}
+        size = strtoul(record, &blank, 10);
+        if (size > (size_t)(end - record) || blank + 2 >= record + size)
+            return; /* the padding */
+        equals = memchr(blank + 1, '=', (size_t)(record + size - blank - 2));
+        if (equals != NULL && cx_attributes_has_key(blank + 1, (size_t)(equals - blank - 1))) {
+            CX_AUTO(cx_free) char *key = cx_strndup(blank + 1, (size_t)(equals - blank - 1));
 
-static void read_attributes(struct archive_entry *header, cx_attributes *to)
-{
-    const char *name;
-    const void *value;
-    size_t size;
-
-    cx_attributes_free(to);
-    add_acl(header, ARCHIVE_ENTRY_ACL_TYPE_ACCESS, "SCHILY.acl.access", to);
-    add_acl(header, ARCHIVE_ENTRY_ACL_TYPE_DEFAULT, "SCHILY.acl.default", to);
-    archive_entry_xattr_reset(header);
-    while (archive_entry_xattr_next(header, &name, &value, &size) == ARCHIVE_OK) {
-        CX_AUTO(cx_free) char *key = cx_format("SCHILY.xattr.%s", name);
-
-        cx_attributes_add(to, key, (cx_bytes){value, size});
+            cx_attributes_add(
+                to, key,
+                (cx_bytes){(const uint8_t *)equals + 1, (size_t)(record + size - equals - 2)});
+        }
     }
 }
 
@@ -154,17 +168,26 @@ static bool read_entry(cx_tar_reader *reader, struct archive_entry *header, cx_f
 {
     const cx_entry_kind kind = find_kind(header);
     const char *path = archive_entry_pathname(header) ?: "";
+    const size_t headers_size = reader->headers.size;
+    CX_AUTO(cx_free) char *headers = cx_buffer_take_text(&reader->headers);
+
+    if (headers_size < BLOCK)
+        return cx_fail(err, CX_CORRUPT, "tar stream: %.100s begins within another entry", path);
+
+    const char *last_block = headers + headers_size - BLOCK;
 
     cx_free(&reader->path);
     reader->path = cx_strndup(path, strlen(path) - cx_ends_with(path, "/"));
     reader->content_left = kind == CX_ENTRY_FILE ? archive_entry_size(header) : 0;
-    read_attributes(header, &reader->attributes);
+    reader->body_left = roundup((uint64_t)reader->content_left, (uint64_t)BLOCK);
+    cx_attributes_free(&reader->attributes);
+    if (headers[TYPE_OFFSET] == 'x')
+        read_attributes(headers + BLOCK, last_block, &reader->attributes);
     *entry = (cx_file_entry){
         .kind = kind,
         .path = reader->path,
         .target = text_or_null(archive_entry_hardlink(header) ?: archive_entry_symlink(header)),
-        /* libarchive widens the stored mode to the rights of the ACL's group. */
-        .mode = cx_attributes_mode(&reader->attributes, archive_entry_perm(header)),
+        .mode = strtoul(last_block + MODE_OFFSET, NULL, 8) & 07777,
         .uid = archive_entry_uid(header),
         .gid = archive_entry_gid(header),
         .user = text_or_null(archive_entry_uname(header)),
@@ -201,6 +224,7 @@ void cx_tar_close(cx_tar_reader **owner)
     if (reader == NULL)
         return;
     archive_read_free(reader->archive);
+    cx_buffer_free(&reader->headers);
     cx_free(&reader->path);
     cx_attributes_free(&reader->attributes);
 }

@@ -1,6 +1,8 @@
 /* tar streams, by libarchive: the components of backups of format 1, and the recovery kit.
  *
- * Names come back byte for byte. libarchive would convert them in a UTF-8 locale, but cx never calls setlocale. */
+ * Names come back byte for byte. libarchive would convert them in a UTF-8 locale, but cx never calls setlocale.
+ * Modes, ACLs and extended attributes do, too, because cx takes them from the bytes of the headers. libarchive would change
+ * large ids and unusual names in an ACL, invent an access ACL beside a default one, and derive the mode from the ACL. */
 #pragma once
 
 #include "repo/files/entry.h"

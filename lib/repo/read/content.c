@@ -183,7 +183,6 @@ static bool add_entry(const cx_index_entry *from, void *arg, cx_err *err)
         .target = from->meta.kind == CX_ENTRY_HARD_LINK ? cx_strdup(from->meta.target) : NULL,
         .kind = from->meta.kind,
         .is_sparse = from->meta.is_sparse,
-        .mode = (uint16_t)from->meta.mode,
         .size = from->meta.size,
         .segment_count = from->segment_count,
     };

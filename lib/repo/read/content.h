@@ -11,7 +11,6 @@ typedef struct cx_content_entry {
     char *target; /* of a hard link: the path of the file; else NULL */
     cx_entry_kind kind;
     bool is_sparse;
-    uint16_t mode; /* permission bits */
     int64_t size;
     uint8_t sha256[32];
     uint8_t (*segments)[CX_SEGMENT_ID_SIZE]; /* format 1 */

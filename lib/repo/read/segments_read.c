@@ -421,8 +421,6 @@ static bool read_entry(struct reading *reading, cx_tar_reader *tar, cx_file_entr
         return cx_fail(err, CX_CORRUPT, "component %s: %s is not what the index says",
                        reading->component->name, entry->path);
     entry->is_sparse = expected->is_sparse;
-    entry->mode =
-        expected->mode; /* libarchive 3.8 drops the set-id and sticky bits beside an ACL */
     if (sink != NULL && !sink->begin(sink->arg, entry, err))
         return false;
     if (entry->kind == CX_ENTRY_FILE)
