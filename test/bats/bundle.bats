@@ -348,6 +348,19 @@ END
     assert_equal "$(find . -name '*plan*' | wc -l)" 0
 }
 
+@test "obfuscated: the manifest names no host whose logs are missing; on stdout the loss of the map is said" {
+    start_nodes 1 2
+    # shellcheck disable=SC2016 # the inner shell expands it
+    unshare --map-root-user --uts bash -c 'hostname node-2 && exec "$@"' - \
+        cx-bundle collect --all --obfuscate --output - >"$BUNDLE" 2>"$BATS_TEST_TMPDIR/remarks"
+    unpack "$BUNDLE"
+    run -1 grep -w node-2 "$UNPACKED/manifest.json"
+    run --separate-stderr cx-bundle inspect "$BUNDLE"
+    validate_schema cx-bundle-inspect
+    assert_json '.missing_logs | length' 1
+    grep -w map "$BATS_TEST_TMPDIR/remarks"
+}
+
 # doctor TEXT PATH: inspects the bundle with that file at its end.
 doctor() {
     /usr/bin/python3 - "$BUNDLE" "$BATS_TEST_TMPDIR/doctored.tar" "$@" <<'END'

@@ -40,7 +40,8 @@ static const cx_option options[] = {
      "a .tar.gz or .tar.zst, or - for a .tar.gz on stdout; default caxton-debug-NODE-TIME.tar.gz "
      "here"},
     {"obfuscate", CX_FLAG(OPTIONS, obfuscate), NULL, NULL,
-     "replace addresses and host names; the map stays beside FILE"},
+     "replace addresses and host names; the map of them stays beside FILE, but --output - keeps "
+     "none"},
     {"encrypt-to", CX_LIST(OPTIONS, encrypt_to), "RECIPIENT", NULL,
      "encrypt the bundle for this age recipient"},
     {"collector-timeout", CX_DURATION(OPTIONS, collector_ms), "DUR", "15s",
@@ -370,7 +371,13 @@ static bool is_partial(const making *job)
 static json_t *make_manifest(const making *job)
 {
     char duration[CX_TIME_TEXT_SIZE];
+    json_t *missing = list_missing_logs(job), *host;
+    size_t at;
 
+    /* The command has a host's name within a file name, where the obfuscator does not find it. */
+    if (job->option->obfuscate)
+        json_array_foreach (missing, at, host)
+            json_object_del(host, "command");
     return json_pack(
         "{s:s, s:i, s:o, s:s, s:s, s:s, s:s, s:b, s:b, s:b, s:O, s:o, s:O, s:O, s:O, s:o, s:o}",
         "bundle", job->folder, "format", 1, "created_at", cx_json_time(job->sink.started_wall_ms),
@@ -379,7 +386,7 @@ static json_t *make_manifest(const making *job)
         job->sink.redact, "obfuscated", job->sink.obfuscator != NULL, "partial", is_partial(job),
         "collectors", job->collectors, "nodes", nodes_json(&job->source), "absent",
         job->source.absent, "files", job->sink.files, "skipped", job->sink.skipped, "redactions",
-        bundle_kinds(&job->sink.redactions), "missing_logs", list_missing_logs(job));
+        bundle_kinds(&job->sink.redactions), "missing_logs", missing);
 }
 
 static bool fill_archive(making *job, int fd, cx_err *err)
@@ -490,6 +497,8 @@ static bool print_bundle(making *job, cx_err *err)
 
     if (!write_bundle(job, STDOUT_FILENO, err))
         return false;
+    if (job->option->obfuscate)
+        cx_remark(job->run, "the map of the real names is not kept: only --output FILE writes it");
     missing = list_missing_logs(job);
     json_array_foreach (missing, at, host)
         cx_remark(job->run, "the bundle lacks the logs of %s: %s",
@@ -552,7 +561,7 @@ const cx_command bundle_collect = {
         "status is 1. Secrets are removed: this host's own, and those recognised by their form or "
         "field name. The content of messages is left out. The finished file is read back, and is "
         "not published if there is still a secret in it. An existing --output is replaced. "
-        "With --output -, no result is printed, and --obfuscate keeps no map.",
+        "With --output -, no result is printed.",
     .options = options,
     .options_size = sizeof(struct collect_options),
     .changes = true,
