@@ -63,7 +63,7 @@ exit_status_of() {
 # status of the code.
 tell_error() {
     exit_status_of "$1"
-    if [[ -t 2 ]] && has_function fit_error; then # this file also travels alone, without lib/terminal.bash
+    if [[ -t 2 ]] && has_function fit_error; then # this file also travels alone, without lib/core/terminal.bash
         fit_error "$typed_name: $2" "${3-}" >&2
     elif [[ -t 2 ]]; then
         echo "$typed_name: $2${3:+ ($3)}" >&2

@@ -1,4 +1,4 @@
-/* Fits text to the width of a terminal. `fit` of libexec/lib/terminal.bash has the same rules for scripts. */
+/* Fits text to the width of a terminal. `fit` of libexec/lib/core/terminal.bash has the same rules for scripts. */
 #pragma once
 
 #include "base/size_text.h"

@@ -1,8 +1,8 @@
 # ca.bash: uses the certificate authority (CA) of this host; sourced by scripts with the options --ca-dir, --passphrase-file
 # and --listen.
 # shellcheck shell=bash
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=core/variables.bash
+source "${BASH_SOURCE[0]%/*}/core/variables.bash"
 
 ca=()        # options of cx-ca for this CA: --ca-dir, its folder, …
 ca_url=""    # address of the server that start_ca_server has started

@@ -2,8 +2,8 @@
 # scripts that need no more than this.
 # shellcheck shell=bash
 
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=core/variables.bash
+source "${BASH_SOURCE[0]%/*}/core/variables.bash"
 
 # is_real_path PATH: true when it is absolute, and realpath would print it as it is.
 is_real_path() {
@@ -18,9 +18,9 @@ scripts=${lib%/*}
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
 # shellcheck source=/dev/null # shellcheck reads it by itself
-source "$lib/terminal.bash"
-# shellcheck source=again.bash
-source "$lib/again.bash"
+source "$lib/core/terminal.bash"
+# shellcheck source=core/again.bash
+source "$lib/core/again.bash"
 find_tools "${lib%/*/*}"
 script_arguments=("$@")
 
@@ -68,7 +68,7 @@ set_option() {
 }
 
 # read_words WORD…: sets option, given, arguments and deadline_option. script_arguments gets the words, but for the options that
-# again.bash carries out around the script.
+# core/again.bash carries out around the script.
 read_words() {
     local key words remark remarks=() own_timeout=${option[timeout]}
     script_arguments=() deadline_option=""
@@ -106,7 +106,7 @@ read_words() {
         elif [[ $key != quiet_on_success ]]; then
             script_arguments+=("${words[@]}")
         fi
-        # Of `-` for ids, again.bash replaces the last word of script_arguments.
+        # Of `-` for ids, core/again.bash replaces the last word of script_arguments.
         if [[ -z $key && ${words[0]} == - ]] || [[ -n $key && -n ${id_kind_of[$key]-} && ${option[$key]} == - ]]; then
             [[ -z $dash_at ]] || give_up usage "stdin can be read only once, so only one \`-\` is allowed"
             dash_at=$((${#script_arguments[@]} - 1)) dash_key=$key

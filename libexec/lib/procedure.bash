@@ -2,8 +2,8 @@
 #
 #   option+=([to]="" [batch_size]=1)     its own options with their defaults; --dry-run, --yes, --phase, … are there already
 #   parse_options "$@"                   sets option[NAME], given[NAME], arguments and dry (options.bash)
-#   hold_lock cluster                    runs the script under a lock of the cluster (lock.bash)
-#   begin_run NAME PARAMETERS            starts a run, which has a folder and a journal (journal.bash)
+#   hold_lock cluster                    runs the script under a lock of the cluster (core/lock.bash)
+#   begin_run NAME PARAMETERS            starts a run, which has a folder and a journal (core/journal.bash)
 #   run_step PHASE STEP [NODE]           calls the function STEP and records its result
 #
 # A step that fails ends the script: by `set -e`, or by fail_step, which gives the reason. What a step writes to $detail goes
@@ -11,14 +11,14 @@
 # that its change has worked. A step that changes something, or would in a dry run, sets changed=true or has "changed":true in
 # $detail. The last record of the run says whether any did.
 #
-# variables.bash lists the variables that the files of the library share.
+# core/variables.bash lists the variables that the files of the library share.
 # shellcheck shell=bash
 
 # shellcheck source=options.bash
 source "${BASH_SOURCE[0]%/*}/options.bash"
 for file in owner files journal remote lock cluster baseline; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
-    source "$lib/$file.bash"
+    source "$lib/core/$file.bash"
 done
 option+=([dry_run]=false [yes]=false [phase]="")
 

@@ -1,7 +1,7 @@
 # restart.bash: restarts the daemons of a node; sourced by runbooks.
 # shellcheck shell=bash
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=core/variables.bash
+source "${BASH_SOURCE[0]%/*}/core/variables.bash"
 
 # shellcheck disable=SC2016 # expanded where it runs
 export -n restart_default='on-node "$CX_NODE" -- bash -c "\${CX_RESTART:-systemctl restart $CX_UNITS}"'

@@ -1,9 +1,9 @@
 # runbook-sites.bash: what the runbook service-down does for websites. site-look gathers and judges the evidence on a site's host.
 # shellcheck shell=bash
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
-# shellcheck source=runbook-variables.bash
-source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
+# shellcheck source=core/variables.bash
+source "${BASH_SOURCE[0]%/*}/core/variables.bash"
+# shellcheck source=runbook/variables.bash
+source "${BASH_SOURCE[0]%/*}/runbook/variables.bash"
 
 sites_max=8 # that are looked at; when more fail, they have one cause
 

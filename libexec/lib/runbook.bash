@@ -16,14 +16,14 @@ set -euo pipefail
 shopt -s inherit_errexit
 # shellcheck source=/dev/null # the variables are enough
 declare -F parse_options >/dev/null || source "${BASH_SOURCE[0]%/*}/procedure.bash"
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
-# shellcheck source=runbook-variables.bash
-source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
+# shellcheck source=core/variables.bash
+source "${BASH_SOURCE[0]%/*}/core/variables.bash"
+# shellcheck source=runbook/variables.bash
+source "${BASH_SOURCE[0]%/*}/runbook/variables.bash"
 # shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/runbook-steps.bash"
+source "${BASH_SOURCE[0]%/*}/runbook/steps.bash"
 # shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/runbook-looks.bash"
+source "${BASH_SOURCE[0]%/*}/runbook/looks.bash"
 
 option+=([incident_dir]="" [resume]=false [bundle]=false [recover_timeout]=2m)
 runbook_phases="detect diagnose mitigate recover post_incident"
@@ -215,7 +215,7 @@ count_messages() {
 # a node could not be read. Lost are messages that a node had accepted, but that it has neither kept nor purged, and messages
 # that are missing in its total.
 judge_messages() {
-    verdict=$(jq -nc --argjson before "$1" --argjson after "$2" -f "$lib/jq/lost_messages.jq")
+    verdict=$(jq -nc --argjson before "$1" --argjson after "$2" -f "$lib/runbook/lost_messages.jq")
 }
 
 recover_messages() {
@@ -476,7 +476,7 @@ finish() {
     exit "$status"
 }
 
-# on_failure REASON: journal.bash calls it when a step has failed. The incident record then says that the incident is not
+# on_failure REASON: core/journal.bash calls it when a step has failed. The incident record then says that the incident is not
 # over.
 on_failure() {
     [[ -n ${messages_before-} ]] || return 0
@@ -502,7 +502,7 @@ write_incident() {
         --argjson before "${messages_before:-null}" --argjson after "${messages_after:-null}" \
         --argjson verdict "${verdict:-null}" --argjson wrong "$(json_list "${first_wrong[@]}")" \
         --argjson texts "$(action_texts)" --argjson unresolved "$(json_list "${unresolved[@]}")" \
-        --argjson follow_up "$(json_list "${follow_up[@]}")" -f "$lib/jq/incident.jq" >"$scratch/incident" || return
+        --argjson follow_up "$(json_list "${follow_up[@]}")" -f "$lib/runbook/incident.jq" >"$scratch/incident" || return
     incident_page "$scratch/incident" >"$scratch/page" || return
     # When the folder can't be written, as on a full disk, the record goes into the folder of the run.
     save_incident "$folder" 2>/dev/null || save_incident "$run_dir" || return
@@ -525,7 +525,7 @@ action_texts() {
 
 # incident_page FILE: prints the incident record in Markdown.
 incident_page() {
-    jq -r -f "$lib/jq/incident_page.jq" "$1"
+    jq -r -f "$lib/runbook/incident_page.jq" "$1"
 }
 
 # ---- main

@@ -252,7 +252,7 @@ assert_last() {
 }
 
 @test "no script hides a function that carries out the common options" {
-    local frame=("$CX_ROOT"/libexec/lib/{options,again}.bash)
+    local frame=("$CX_ROOT"/libexec/lib/{options,core/again}.bash)
     run grep -rxFl -f <(grep -hE '^[a-z_]+\(\) \{$' "${frame[@]}") "$CX_ROOT"/{libexec,runbooks}
     assert_equal "$(sort <<<"$output")" "$(printf '%s\n' "${frame[@]}" | sort)"
 }

@@ -15,7 +15,7 @@ facts_of() {
 # plan_of HOST [SERVICE]: the containers of that host.json, as a list.
 plan_of() {
     jq -n "$1 | .containers[] |= {mounts: [], networks: {}, host_config: {NetworkMode: \"bridge\"}} + ." |
-        jq --argjson described "[{\"services\": [${2-}]}]" -f "$lib/recover/containers.jq" | jq -sc .
+        jq --argjson described "[{\"services\": [${2-}]}]" -f "$lib/rebuild/containers.jq" | jq -sc .
 }
 
 # save_images FREE_BYTES: only `used` has a container, and only those with a digest are in a registry.
@@ -23,7 +23,7 @@ save_images() {
     local free=$1 mode=save
     shopt -s nullglob extglob
     # shellcheck source=/dev/null
-    source "$lib/container-facts.bash"
+    source "$lib/host/container-facts.bash"
     image_files=$BATS_TEST_TMPDIR/images
     record() { (IFS='|' && echo "$*"); }
     count_free_bytes() { echo "$free"; }
@@ -52,7 +52,7 @@ save_images() {
     local kept=$BATS_TEST_TMPDIR new
     new=sha256:$(printf %064d 2)
     # shellcheck source=/dev/null
-    source "$lib/recover/containers.bash"
+    source "$lib/rebuild/containers.bash"
     tool() { "$@"; }
     docker() { if [[ $1 == load ]]; then echo "Loaded image ID: $new"; else echo "$*"; fi; }
     run -0 get_image sha256:1 "" image.tar own/api
@@ -72,7 +72,7 @@ save_images() {
     local root=$BATS_TEST_TMPDIR
     shopt -s nullglob extglob
     # shellcheck source=/dev/null
-    source "$lib/container-facts.bash"
+    source "$lib/host/container-facts.bash"
     jq -n '{ID: "1", NetworkSettings: {Networks: {lan: {DesiredMacAddress: "02:00:00:00:00:07"}, back: {DesiredMacAddress: ""}}}}' |
         install -D /dev/stdin "$root/containers/1/config.v2.json"
     run -0 facts_of < <(
@@ -89,7 +89,7 @@ save_images() {
     local disk=$BATS_TEST_TMPDIR/disk
     shopt -s nullglob extglob
     # shellcheck source=/dev/null
-    source "$lib/container-facts.bash"
+    source "$lib/host/container-facts.bash"
     record() { echo "$2"; }
     mkdir -p "$disk"/{io.containerd.content.v1.content,tmpmounts,uploads}
     ln -s disk "$disk.link"
@@ -153,7 +153,7 @@ END
 @test "containers: the files of a layer go only into a new container of the same image, and are otherwise missing" {
     local layer=$BATS_TEST_TMPDIR/app.1 state container can_copy=false
     # shellcheck source=/dev/null
-    source "$lib/recover/layers.bash"
+    source "$lib/rebuild/layers.bash"
     scratch=$BATS_TEST_TMPDIR recover_line=again
     container=$(jq -nc --arg layer "$layer" '{name: "app", image: "old", $layer}')
     install -D -m 640 /dev/stdin "$layer/data/orders" <<<1
@@ -190,7 +190,7 @@ END
 @test "containers: in a Compose project, data in a layer is unsaved, but not what the usual images write" {
     local layer=$BATS_TEST_TMPDIR/layer path
     # shellcheck source=/dev/null
-    source "$lib/layers.bash"
+    source "$lib/host/layers.bash"
     report() { [[ $1 == watch ]] || echo "$*"; }
     locate_layer() { [[ $3 == zfs ]] || echo "changes $layer"; }
     look() {

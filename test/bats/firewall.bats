@@ -118,7 +118,7 @@ END
 # open_ufw_for HOST: prints the question's line, the commands that ufw gets, and the notes. The ufw has the rules of the file `added`.
 open_ufw_for() {
     jq -n "{enabled: [], packages: [], addresses: [], firewall: false, has_ufw: false} + $1" >host.json
-    bash -euo pipefail -c 'source "$0/recover/firewall.bash"
+    bash -euo pipefail -c 'source "$0/rebuild/firewall.bash"
         lib=$0
         machine_units="^(cx-node|networking)[.]"
         old_value() { jq -r "${@:2}" "$1" host.json; }

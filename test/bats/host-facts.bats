@@ -91,7 +91,7 @@ answer_from_table() {
         declare -f answer_from_table
     )" 'answer_from_table "$@"' | install /dev/stdin "$BATS_TEST_TMPDIR/systemctl"
     # shellcheck source=/dev/null
-    source "$CX_ROOT/libexec/lib/boot.bash"
+    source "$CX_ROOT/libexec/lib/change/boot.bash"
     # shellcheck disable=SC2317 # keep_units_running calls it
     run_after_boot() { echo "${*:8}"; }
     PATH=$BATS_TEST_TMPDIR:$PATH run -0 keep_units_running 60

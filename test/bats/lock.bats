@@ -637,7 +637,7 @@ CONFIG
 }
 
 @test "a procedure's lease has its options, but no command and no address" {
-    run -0 bash -c 'source "$1/libexec/lib/lock.bash"; shift; script_arguments=("$@"); current_user() { echo ada; }; lock_reason' \
+    run -0 bash -c 'source "$1/libexec/lib/core/lock.bash"; shift; script_arguments=("$@"); current_user() { echo ada; }; lock_reason' \
         upgrade "$CX_ROOT" --to 2 --backup-command 'dump -pPlum' --restart-command='ssh Plum' --repo sftp://u:Plum@h --yes -- sh Plum
     assert_output 'upgrade --to 2 --backup-command … --restart-command … --repo … --yes by ada'
 }

@@ -41,7 +41,7 @@ program() {
     # What another user could put beside a copy in /tmp, above it, and into the working directory.
     mkdir -m 1777 public
     mkdir -p public/{runbooks,mine/deep}
-    for name in public/{,scripts/}{caxton,common.sh,lib/{procedure,task}.bash}; do program "$name" 'exit 99'; done
+    for name in public/{,scripts/}{caxton,common.sh,lib/{procedure,maintenance/task}.bash}; do program "$name" 'exit 99'; done
     cd public
     for path in "$PREFIX"/share/cx/{runbooks,scripts,scripts/tasks}/*; do
         [[ -f $path && -x $path ]] || continue

@@ -111,7 +111,7 @@ offer() {
     while IFS='|' read -r running installed expected; do
         run unshare --mount bash -c 'set -euo pipefail; shopt -s nullglob; mount -t tmpfs boot /boot
             for name in $2; do touch "/boot/vmlinuz-$name"; done
-            uname() { echo "$0"; }; source "$1"; waiting_kernel' "$running" "$CX_ROOT/libexec/lib/updates.bash" "$installed"
+            uname() { echo "$0"; }; source "$1"; waiting_kernel' "$running" "$CX_ROOT/libexec/lib/patch/updates.bash" "$installed"
         assert_success
         assert_output "$expected"
     done <<'END'
@@ -377,7 +377,7 @@ auditd RefuseManualStop=yes
 END
     install -D /dev/stdin "$apt/bin/systemctl" <<<$'#!/bin/sh\n'"cat '$apt/units'"
     PATH=$apt/bin:$PATH lib=$CX_ROOT/libexec/lib run -0 bash -c 'uses_systemd() { :; }
-        source "$lib/patch-restarts.bash"; select_units may_restart <<<all | xargs'
+        source "$lib/patch/restarts.bash"; select_units may_restart <<<all | xargs'
     assert_output "admin.service cx-node.service docker-registry.service postgresql@17-main.service systemd-journald.service"
 }
 
@@ -395,7 +395,7 @@ case $* in
         | (to_entries[] | select(IN(.key; $words[])) | "\(.key)=\(.value)"), ""' "$TABLE" | sed '$d' ;;
 esac
 END
-    PATH=$apt/bin:$PATH TABLE=$apt/units LIB=$CX_ROOT/libexec/lib bash -ec 'source "$LIB/patch-turn.bash"; source "$LIB/patch-rollback.bash"
+    PATH=$apt/bin:$PATH TABLE=$apt/units LIB=$CX_ROOT/libexec/lib bash -ec 'source "$LIB/patch/turn.bash"; source "$LIB/patch/rollback.bash"
         notes=${TABLE%/*}
         uses_systemd() { :; }; reboot_reason() { :; }; list_updated_packages() { :; }
         write_file() { cat >"$1"; }

@@ -637,6 +637,6 @@ print(subprocess.run(["on-node", "node-1", "--", "cat"], stdin=here, capture_out
     mkdir -p "$BATS_TEST_TMPDIR/theirs/below"
     chown 1234:1234 "$BATS_TEST_TMPDIR/theirs"
     run bash -c 'source "$1"; exec 7<"$2"; find_owner "/proc/$$/fd/7/file"; echo "$owner"' - \
-        "$CX_ROOT/libexec/lib/owner.bash" "$BATS_TEST_TMPDIR/theirs/below"
+        "$CX_ROOT/libexec/lib/core/owner.bash" "$BATS_TEST_TMPDIR/theirs/below"
     assert_output 1234:1234
 }

@@ -86,7 +86,7 @@ END
 # pair OLD NEW: each has words of the form CARD/ADDRESS.
 pair() {
     jq -n --arg old "$1" '{addresses: [$old | splits(" ") / "/" | {interface: .[0], address: .[1], is_own: true}]}' |
-        jq -r --argjson routes '[]' -f "$CX_ROOT/libexec/lib/recover/address.jq" --argjson links "$(jq -n --arg new "$2" '[$new | splits(" ") / "/"
+        jq -r --argjson routes '[]' -f "$CX_ROOT/libexec/lib/rebuild/address.jq" --argjson links "$(jq -n --arg new "$2" '[$new | splits(" ") / "/"
             | {ifname: .[0], link_type: "ether", addr_info: [{local: .[1], scope: "global"}]} + if .[0] == "docker0" then {linkinfo: {info_kind: "bridge"}} else {} end]')" | xargs
 }
 

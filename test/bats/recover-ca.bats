@@ -20,7 +20,7 @@ setup() {
 # library FUNCTION ARGUMENT…: calls a function of ca-move.bash, and prints its detail.
 library() {
     # shellcheck disable=SC2016 # expanded there
-    bash -c 'set -euo pipefail; source "$0/procedure.bash"; source "$0/ca-move.bash"; "$@"; echo "$detail"' \
+    bash -c 'set -euo pipefail; source "$0/procedure.bash"; source "$0/node/ca-move.bash"; "$@"; echo "$detail"' \
         "$BATS_TEST_DIRNAME/../../libexec/lib" "$@"
 }
 

@@ -5,8 +5,8 @@ set -euo pipefail
 shopt -s inherit_errexit nullglob
 # shellcheck source=/dev/null # shellcheck reads it by itself
 for file in procedure recover/data; do source "${BASH_SOURCE[0]%/*}/../../libexec/lib/$file.bash"; done
-# shellcheck source=../../libexec/lib/variables.bash
-source "$lib/variables.bash"
+# shellcheck source=../../libexec/lib/core/variables.bash
+source "$lib/core/variables.bash"
 
 at_ca() {
     [[ ! -e $LOST/ca-is-down ]] && "$@"

@@ -47,7 +47,7 @@ start_cluster() {
 
 # with_majority NUMBER CODE: runs shell code on that node's host, with the functions of majority.bash.
 with_majority() {
-    printf '%s\n' 'set -euo pipefail' "source '$CX_ROOT/libexec/lib/procedure.bash'" 'source "$lib/majority.bash"' "$2" >procedure
+    printf '%s\n' 'set -euo pipefail' "source '$CX_ROOT/libexec/lib/procedure.bash'" 'source "$lib/node/majority.bash"' "$2" >procedure
     on "$1" bash ./procedure
 }
 

@@ -19,7 +19,7 @@ load recover-host
         ip address add 192.0.2.10/24 dev ens3
         ip address add 2001:db8::10/64 dev ens3 nodad
         ip route add default via 192.0.2.1
-        source "$lib/ports.bash"
+        source "$lib/node/ports.bash"
         systemctl() { :; }
         plan_value() { echo 192.0.2.20:7946; }
         list_shut() { "$lib/firewall/reach" {9200,5432,6379,2222,80}/tcp {53,68}/udp | sed '/open$/d; s/ shut//; s/ IPv/:/' | xargs; }
@@ -51,7 +51,7 @@ END
         ip link set other up
         ip address add 192.0.2.10/24 dev ens3
         ip route add default via 192.0.2.1
-        source "$lib/ports.bash"
+        source "$lib/node/ports.bash"
         systemctl() { [[ $1 != reload ]] || nft --file /etc/cx-shut-ports.nft; }
         sudo() { "$@"; }
         plan_value() { :; }

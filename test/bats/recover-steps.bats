@@ -122,7 +122,7 @@ list_scratch_names() {
                 if (count == 1) print name, function_name
                 for (i = 2; i < count; i++) print parts[1] parts[i] parts[count], function_name
             }
-        }' libexec/{recover,move} libexec/lib/{recover,move}/*.bash
+        }' libexec/{recover,move} libexec/lib/{recover,rebuild,move}/*.bash
 }
 
 # list_unlisted_names: prints those that several functions use, or that stand only once, as a misspelt one does.
@@ -133,7 +133,7 @@ list_unlisted_names() {
 
 @test "scratch: a file that several functions use is listed, so a misspelt one is found" {
     assert_equal "$(list_unlisted_names)" ""
-    sed -i '0,/awaits-disk/s//awaits-disc/' libexec/lib/recover/host.bash
+    sed -i '0,/awaits-disk/s//awaits-disc/' libexec/lib/rebuild/host.bash
     assert_equal "$(list_unlisted_names)" awaits-disc
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A recovery on another distribution, release or CPU: libexec/lib/recover/system.bash, and the sources of packages.bash.
+# A recovery on another distribution, release or CPU: libexec/lib/rebuild/system.bash, and the sources of packages.bash.
 # shellcheck disable=SC2016,SC2154 # scripts for other shells; bats sets stderr_lines
 
 load common

@@ -309,8 +309,8 @@ END
         'deb https://example.org/debian bookworm-tools main' 'deb [signed-by=/a.gpg] https://example.org/debian bookworm main # theirs' >a.list
     printf '%s\n' 'Types: deb' 'URIs: mirror+file:///etc/apt/mirrors/debian.list' 'Suites: bookworm bookworm-updates' 'Components: main' '' \
         'Types: deb' 'URIs: https://example.org/linux/debian' 'Suites: bookworm' 'Components: stable' >a.sources
-    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/recover/foreign-sources.awk" a.list
+    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/rebuild/foreign-sources.awk" a.list
     assert_output "$(tail -n 2 a.list | sed s/bookworm/trixie/)"
-    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/recover/foreign-sources.awk" a.sources
+    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/rebuild/foreign-sources.awk" a.sources
     assert_output "$(tail -n 4 a.sources | sed s/bookworm/trixie/)"
 }

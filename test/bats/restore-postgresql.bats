@@ -468,7 +468,7 @@ CREATE FUNCTION public.is_like(name, name) RETURNS boolean LANGUAGE plpgsql AS $
 CREATE OPERATOR public.~~ (LEFTARG = name, RIGHTARG = name, FUNCTION = public.is_like);
 SQL
     # shellcheck disable=SC2016 # expanded there
-    PATH=$copy:$PATH run -0 --separate-stderr bash -c 'cd "$CX_ROOT/libexec" && source common.sh && source lib/owner.bash &&
+    PATH=$copy:$PATH run -0 --separate-stderr bash -c 'cd "$CX_ROOT/libexec" && source common.sh && source lib/core/owner.bash &&
         source lib/move/behind.bash && measure_replaced'
     assert_output --partial "the database shop.old-1 (replaced by a restore)"
     sql postgres -c 'DROP DATABASE "shop.old-1"' -c 'DROP FUNCTION public.is_like CASCADE'

@@ -197,7 +197,7 @@ make_environment() { # DIRECTORY VERSION
     echo ours >"$new/repaired"
     for name in same changed gone repaired; do
         { cat "$new/$name" && echo address; } >draft
-        (source "$CX_ROOT/libexec/lib/recover/repairs.bash" && mkdir -p work && kept=. note_rewrite "$new/$name" draft)
+        (source "$CX_ROOT/libexec/lib/rebuild/repairs.bash" && mkdir -p work && kept=. note_rewrite "$new/$name" draft)
         mv draft "$new/$name"
     done
     cp work/rewritten new

@@ -110,7 +110,7 @@ teardown() {
     assert_json '.daemons["cx-node"].state' gone
     exec {lock}>&-
     # shellcheck disable=SC2016 # expanded there
-    run bash -c 'source "$1/libexec/lib/remote.bash"
+    run bash -c 'source "$1/libexec/lib/core/remote.bash"
         exec 7>"$2/a" 8>"$2/b"
         deadlined 10 find /proc/self/fd -lname "$2/*"' bash "$CX_ROOT" "$folder"
     assert_success

@@ -294,7 +294,7 @@ has_asked() { grep -qF "$1" screen; }
 @test "setup: a storage may be written as its provider's console or restic writes it" {
     local answer expected
     while read -r answer expected; do
-        run -0 jq -Rr -L "$CX_ROOT/libexec/lib/jq" 'include "setup"; destination
+        run -0 jq -Rr -L "$CX_ROOT/libexec/lib/setup" 'include "setup"; destination
             | strings // ([.type, .bucket, .prefix, .region, .endpoint, .host, .path | values] | join(" "))' <<<"$answer"
         assert_output --regexp "^$expected\$"
     done <<'END'
@@ -318,14 +318,14 @@ END
 }
 
 @test "setup: another directory on a server has the key that is known for its host and port" {
-    run -0 jq -nr -L "$CX_ROOT/libexec/lib/jq" 'include "setup"; [{type: "sftp", host: "box", user: "me", path: "a", host_key: "known"}] as $list
+    run -0 jq -nr -L "$CX_ROOT/libexec/lib/setup" 'include "setup"; [{type: "sftp", host: "box", user: "me", path: "a", host_key: "known"}] as $list
         | ("me@box:b", "sftp://me@box:23/b", "me@other:b") | destination as $new | $list | place_destination($new).list[0].host_key'
     assert_output $'known\nnull\nnull'
 }
 
 @test "setup: a Storage Box is reached on port 23, and gets its key by Hetzner's command" {
     local answer expected box=u1.your-storagebox.de
-    parse() { jq -Rc -L "$CX_ROOT/libexec/lib/jq" 'include "setup"; destination' <<<"$1"; }
+    parse() { jq -Rc -L "$CX_ROOT/libexec/lib/setup" 'include "setup"; destination' <<<"$1"; }
     while read -r answer expected; do
         assert_equal "$(parse "$answer" | jq -r '"\(.user) \(.port) \(.path)"')" "$expected"
     done <<END
@@ -338,7 +338,7 @@ sftp://u1@$box:22/~/caxton u1 22 caxton
 sftp://u1@$box.example.org/~/caxton u1 22 caxton
 END
     # The stand-in for ssh-keyscan keeps this test from the real provider.
-    run -1 bash -ec 'source "$1/setup-storage.bash"; lib=$1 destination=$2 scratch=$PWD is_asking=true
+    run -1 bash -ec 'source "$1/setup/storage.bash"; lib=$1 destination=$2 scratch=$PWD is_asking=true
         declare -A option=([host_key]="")
         ssh-keyscan() { :; }; use_terminal() { :; }; prompt() { reply=""; }; is_dry_run() { :; }; tell() { :; }; refuse() { echo "$2"; exit 1; }
         ask_for_ssh_key >/dev/null; choose_host_key' - "$CX_ROOT/libexec/lib" "$(parse $box)"

@@ -166,7 +166,7 @@ END
 @test "a command in a script's message can be pasted, however long it is" {
     local command="caxton silence $service --reason 'it moves, and  takes $service' --for 1h"
     export TEXT="the service $service is down: caxton runbook service-down shop, or else $command"
-    on_terminal 'source "$(caxton --library)/terminal.bash"; fit <<<"$TEXT"'
+    on_terminal 'source "$(caxton --library)/core/terminal.bash"; fit <<<"$TEXT"'
     assert_line --partial 'caxton runbook service-down shop,'
     (($(wc -L <<<"$output") <= 80))
     assert_equal "$(bash -c "printf '<%s>' ${output#*or else$'\n'}")" "$(bash -c "printf '<%s>' $command")"

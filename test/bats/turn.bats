@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The decision about a host's turn, libexec/lib/jq/turn.jq, as tables. Each row changes a scene with three healthy hosts.
+# The decision about a host's turn, libexec/lib/change/turn.jq, as tables. Each row changes a scene with three healthy hosts.
 # shellcheck disable=SC2016 # programs for jq
 # bats file_tags=default
 
@@ -25,7 +25,7 @@ table() {
     local row rows scenes="" decisions i
     mapfile -t rows
     for row in "${rows[@]}"; do scenes+="${scenes:+,}[${row% => *}]"; done
-    mapfile -t decisions < <(jq -n --arg question "$1" "$scene | $scenes" | jq -f "$CX_ROOT/libexec/lib/jq/turn.jq" | jq -r '
+    mapfile -t decisions < <(jq -n --arg question "$1" "$scene | $scenes" | jq -f "$CX_ROOT/libexec/lib/change/turn.jq" | jq -r '
         if .refuse then "refuse \(.refuse.code)" elif .broken != [] then "broken \(.broken | map(.node_id) | add)"
         elif .next then "next \(.next) of \(.order | add)" else "wait for \(.wait_for | map(.node_id) | add)" end')
     for i in "${!rows[@]}"; do
@@ -96,9 +96,9 @@ END
 }
 
 judge_published() {
-    jq -s --argjson calm 120 --argjson since '{"b": "2001"}' -f "$CX_ROOT/libexec/lib/jq/published_hosts.jq" |
+    jq -s --argjson calm 120 --argjson since '{"b": "2001"}' -f "$CX_ROOT/libexec/lib/change/published_hosts.jq" |
         jq '[., {question: "turn", node: "a", parts: "host", is_single: true, order: ["a"], members: ["a", "b"], now: now}]' |
-        jq -f "$CX_ROOT/libexec/lib/jq/turn.jq" | jq -r '.wait_for[].text'
+        jq -f "$CX_ROOT/libexec/lib/change/turn.jq" | jq -r '.wait_for[].text'
 }
 
 # bats test_tags=ci

@@ -120,7 +120,7 @@ has_result() { jq -e "[.services[].checks[]] | $1" run-services/results.json; }
 }
 
 @test "what works: the records of visits that end at the same moment stay apart" {
-    run -0 bash -ec 'source libexec/lib/ask-sites.bash
+    run -0 bash -ec 'source libexec/lib/sites/ask.bash
         work=$PWD
         visit() {
             printf %s "$1"
@@ -254,7 +254,7 @@ END
     back_up
     recover
     assert_json '[.sites[] | "\(.site | sub(":[0-9]+/"; "")) \(.verdict)"] | join(", ")' "https://api.test passed, http://plain.test passed, https://private.test passed"
-    run -0 bash -c 'for file in common.sh lib/{owner,site-checks}.bash; do source "libexec/$file"; done
+    run -0 bash -c 'for file in common.sh lib/{core/owner,sites/checks}.bash; do source "libexec/$file"; done
         curl() { command -p curl --noproxy "*" --connect-to "::$0:" "$@"; }
         for name in plain api; do visit_site "$name.test" "$name.test $1"; done' "$here" "$proxy_port"
     assert_output "200 http://plain.test:$proxy_port/"$'\n'"404 https://api.test:$proxy_port/ private"

@@ -92,7 +92,7 @@ END
 
 @test "a server's program that only fills a new data directory is no running database" {
     # shellcheck disable=SC2016 # expanded there
-    run -0 env "helpers=$CX_ROOT/share/services" bash -c 'source "$0/lib/running-databases.bash"
+    run -0 env "helpers=$CX_ROOT/share/services" bash -c 'source "$0/lib/host/running-databases.bash"
         ps() { printf "%s\n" "2 1 postgres /bin/postgres --single -F template1" "3 1 postgres /bin/postgres --boot" \
             "4 1 mariadbd mariadbd --no-defaults --bootstrap" "5 1 postgres postgres -D /data --checkpoint_timeout=60"; }
         list_database_processes' "$CX_ROOT/libexec"
@@ -107,7 +107,7 @@ END
     start_daemon database ./mongod -c 'exec 5>data/journal/1 6>data/tables/a 7>server.log; echo $$ >pid; read -r <>never'
     wait_until 10 test -s pid
     # shellcheck disable=SC2016 # expanded there
-    run -0 env "helpers=$CX_ROOT/share/services" bash -c 'source "$0/common.sh"; source "$0/lib/running-databases.bash"
+    run -0 env "helpers=$CX_ROOT/share/services" bash -c 'source "$0/common.sh"; source "$0/lib/host/running-databases.bash"
         find() { command find "$@" | sed "s,^$PWD,/opt/mongo,"; } # files in /tmp would not count
         list_database_processes | grep -x "$1 mongod" && list_written "$1" | find_common_directory' "$CX_ROOT/libexec" "$(<pid)"
     assert_line /opt/mongo/data

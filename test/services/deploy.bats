@@ -62,7 +62,7 @@ assert_log() {
 
 @test "versions: what is one, which are the same, and which a command has printed" {
     local version
-    source "$CX_ROOT/libexec/lib/version.bash"
+    source "$CX_ROOT/libexec/lib/change/version.bash"
     for version in main release/1.4 1:2.0~rc+1 sha256:9f3c2ab; do is_service_version "$version"; done
     for version in '' -o /etc a/ a//b a/../b a..b a/.git a/-o 'a b' '$(id)' $'a\nb' "$(printf %0129d 1)"; do
         run -1 is_service_version "$version"

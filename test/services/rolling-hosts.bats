@@ -225,8 +225,8 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 
 @test "a reboot is told from a command that only names one" {
     local line
-    # shellcheck source=../../libexec/lib/boot.bash
-    source "$CX_ROOT/libexec/lib/boot.bash"
+    # shellcheck source=../../libexec/lib/change/boot.bash
+    source "$CX_ROOT/libexec/lib/change/boot.bash"
     for line in reboot '/sbin/reboot -f' 'sudo -n systemctl --no-wall kexec' 'shutdown -r now' 'shutdown +1 --reboot' \
         'sh -c apt-get -y upgrade&&reboot' 'bash -e -c if test -e x; then systemctl reboot; fi' $'sh -ec true\n  reboot'; do
         plainly_reboots "$line" || fail "$line"

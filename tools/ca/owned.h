@@ -1,6 +1,6 @@
 /* Owned files: root reads and writes certificates in folders of other users. Such a user can replace any
  * file there by a link. So all of this is done with the rights of the first user on the way to the file
- * who is not root, as libexec/lib/owner.bash does it. Not for programs with threads. */
+ * who is not root, as libexec/lib/core/owner.bash does it. Not for programs with threads. */
 #pragma once
 
 #include <sys/types.h>

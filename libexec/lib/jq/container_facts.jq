@@ -1,4 +1,4 @@
-# The part of host.json that is about containers, from the records of container-facts.bash; included by host_facts.jq.
+# The part of host.json that is about containers, from the records of host/container-facts.bash; included by host_facts.jq.
 #
 #   containers   Docker's, without those of --rm. is_of_unit: a unit makes it anew at each start. layer: see below
 #   networks, volumes   Docker's, as its API takes them

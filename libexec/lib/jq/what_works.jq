@@ -58,7 +58,7 @@ def visit_line:
     [.number, .url, .timeout_seconds // 10, .redirects // 10, (.status // [] | map(tostring) | join(" ")), .user, .headers_file, .text]
     | map(. // "" | tostring | sub("[\n\u001f][\\s\\S]*"; "") + "\u001f") | add;
 
-# Gives each site that ask-sites.bash has visited its `answer`. That has no code if curl does not run.
+# Gives each site that sites/ask.bash has visited its `answer`. That has no code if curl does not run.
 def add_answers($records):
     reduce ($records | split("\n")[] | split("\u001f") | select(length > 1))
         as [$number, $url, $code, $ending, $has_body, $has_text, $error, $certificate_error, $log] (.;

@@ -3,8 +3,8 @@
 # shellcheck disable=SC2016 # jq has its own variables
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/../recover/variables.bash"
-# shellcheck source=../ask-postgresql.bash
-source "${BASH_SOURCE[0]%/*}/../ask-postgresql.bash"
+# shellcheck source=../core/ask-postgresql.bash
+source "${BASH_SOURCE[0]%/*}/../core/ask-postgresql.bash"
 
 # measure WHAT: prints {what, bytes} for the paths on stdin, each with a NUL. bytes is null if counting takes too long.
 measure() {

@@ -5,7 +5,7 @@
 #
 #   format              1
 #   units, containers   the plan of writers.jq, which is also what --undo starts
-#   drained             see recover/drain.bash
+#   drained             see rebuild/drain.bash
 #   has_ended_cron_jobs, stays_behind
 #   page_at, is_paged   in seconds: when undo.bash pages unless there is a successor; and whether it has
 #   code, backups       the last backups. In CONFIG.handing-over, an --undo has yet to make this code void

@@ -1,6 +1,6 @@
 # move/writers.bash: finds, stops and starts what writes on the old host of a move; sourced by move.
 #
-# A unit is held as in a recovery (recover/units.bash), so it stays off after a reboot, and the new host drops that drop-in.
+# A unit is held as in a recovery (rebuild/units.bash), so it stays off after a reboot, and the new host drops that drop-in.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq and awk have their own variables
 # shellcheck source=../recover/variables.bash

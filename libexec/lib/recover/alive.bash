@@ -1,4 +1,4 @@
-# recover/alive.bash: asks a host that seems lost whether it lives; sourced by recover/host.bash and take-over.
+# recover/alive.bash: asks a host that seems lost whether it lives; sourced by rebuild/host.bash and take-over.
 #
 # The ports of cx prove nothing by their silence, since a lone node has them closed. The host's addresses, names and public host keys
 # are in its backup of the rest of the host.

@@ -1,4 +1,4 @@
-# recover/compare.bash: the end of a recovery, which compares this host with the lost one; sourced by recover/host.bash.
+# recover/compare.bash: the end of a recovery, which compares this host with the lost one; sourced by rebuild/host.bash.
 # host-facts takes both inventories, and compare.jq judges them. What is missing goes into the result. The rest stays in $kept:
 #
 #   differences        a line for every difference

@@ -221,7 +221,7 @@ def judge($host):
     elif .kind == "sudo" then judge_sudo($host)
     elif .kind == "sshd" then judge_sshd($host)
     elif .kind == "package" then judge_package($host)
-    elif .kind == "snap" then detail # snaps.bash reports one that is lacking
+    elif .kind == "snap" then detail # rebuild/snaps.bash reports one that is lacking
     elif .kind == "debconf" then judge_answer($host)
     elif .kind == "resolver" and .is then detail
     else note end;

@@ -80,7 +80,7 @@ confirm_unusual_values() {
     [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done" "set others with --data-dir and the like, or in $CX_CONFIG"
 }
 
-# plan_config: writes $scratch/config.yaml. Its seeds and its bootstrap_expect count only living nodes: see majority.bash.
+# plan_config: writes $scratch/config.yaml. Its seeds and its bootstrap_expect count only living nodes: see node/majority.bash.
 plan_config() {
     local address key words=() set
     if has_restored_node_data && [[ -e $CX_CONFIG ]]; then

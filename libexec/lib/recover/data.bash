@@ -17,7 +17,7 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-for file in steps progress files needs services host verdict; do
+for file in steps progress files needs services ../rebuild/host verdict; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "${BASH_SOURCE[0]%/*}/$file.bash"
 done

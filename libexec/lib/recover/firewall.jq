@@ -1,4 +1,4 @@
-# What the firewalls of two hosts let strangers reach, for compare.jq, firewall.bash and shut-ports.bash. Pure.
+# What the firewalls of two hosts let strangers reach, for compare.jq, rebuild/firewall.bash and rebuild/shut-ports.bash. Pure.
 #
 # A host is its host.json. The kind `reach` of its inventory has {"PORT/PROTOCOL FAMILY": open, shut or unknown}, as firewall/reach
 # has found it. The port `other` is one that nobody uses.

@@ -2,8 +2,8 @@
 # only the note of where kits are. It reads the options kit, passphrase_file, repo, credentials_file, identity, trusted_key,
 # node_id, at and as_of.
 # shellcheck shell=bash
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../core/variables.bash
+source "${BASH_SOURCE[0]%/*}/../core/variables.bash"
 
 export -n kit_dir="" # the opened kit
 
@@ -17,7 +17,7 @@ keep_scratch_in_memory() {
     [[ -n $directory ]] || give_up unavailable "there is no tmpfs, and the kit's keys must not reach a disk" "mount -t tmpfs tmpfs /dev/shm"
     pause_ticker
     rm -rf "$scratch"
-    # shellcheck disable=SC2034 # ticker.bash starts anew
+    # shellcheck disable=SC2034 # core/ticker.bash starts anew
     ticker="" scratch=$(mktemp -d "$directory/cx-procedure-XXXXXX")
     write_pid "$scratch/pid.new"
     exec {lock}<"$scratch/pid.new"

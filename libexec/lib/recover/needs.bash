@@ -184,7 +184,7 @@ is_of_paths() {
     [[ $1 =~ ^files-[0-9a-f]{6}$ && -z $(described "$1" .name) ]]
 }
 
-# is_rest NAME: recover/host.bash deals with it.
+# is_rest NAME: rebuild/host.bash deals with it.
 is_rest() {
     has_rest_backup && [[ $1 == "$rest" ]]
 }

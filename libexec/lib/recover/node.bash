@@ -187,7 +187,7 @@ serve_ca() {
     CX_CA_SERVE=$words start_ca
 }
 
-# forget_lost_nodes: majority.bash says why this comes before the first start.
+# forget_lost_nodes: node/majority.bash says why this comes before the first start.
 forget_lost_nodes() {
     step_has_work majority || return 0
     if [[ $lost == cluster ]]; then

@@ -5,7 +5,7 @@
 # shellcheck source=../recover/variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=/dev/null # shellcheck reads it by itself
-source "${BASH_SOURCE[0]%/*}/../old-address.bash"
+source "${BASH_SOURCE[0]%/*}/../node/old-address.bash"
 
 # ask_others FILTER [OPTION…]: as old_value, with the functions of others.jq. Without a backup of the rest of the host, the input is {}.
 ask_others() {

@@ -11,7 +11,7 @@ scratch_appended=(
     restored    # {what, id, from} for the result
     missing     # {what, reason, command} for the result
     awaits-disk # the paths at which a disk is still to be mounted
-    shown       # the texts that the terminal has (../steps.bash)
+    shown       # the texts that the terminal has (core/steps.bash)
 )
 
 # Work beside gets these if they exist when it starts. Those that it makes are ours when it has ended.
@@ -32,7 +32,7 @@ scratch_shared=(
     "plan-*"          # the components of a service's backup
     "needs-*"         # what a service's backup has noted, and the owners of its files
     files-are-missing # flag: a file of the node is not back
-    left_out          # flag: members with invalid names have been reported (../cluster.bash)
+    left_out          # flag: members with invalid names have been reported (core/cluster.bash)
     "last-*.json"     # the result of a last backup of the hand-over
 )
 
@@ -46,7 +46,7 @@ scratch_returned=(
 scratch_own=(
     reason     # why the last command has failed. await_beside takes it over from work that has failed
     stderr     # what the last tool has said
-    pid        # of this process (../journal.bash)
+    pid        # of this process (core/journal.bash)
     "beside-*" # the $scratch of work beside
 
     # the look
@@ -74,7 +74,7 @@ scratch_own=(
     # the node
     csr.pem      # the last request for a certificate
     signed.json  # the CA's answer to it
-    person       # the caller's new certificate (../person.bash)
+    person       # the caller's new certificate (node/person.bash)
     unreached    # the hosts that have not taken the revocations
     records.json # the result of storing this host's records
 

@@ -1,11 +1,11 @@
 # recover/variables.bash: the variables that one file of recover/ or move/ sets and another one reads; sourced first by each of them.
-# See ../variables.bash. The files that they share are in scratch.bash, and what outlasts a run is in progress.bash.
+# See core/variables.bash. The files that they share are in scratch.bash, and what outlasts a run is in progress.bash.
 # shellcheck shell=bash
 
 [[ -z ${recovery_variables_declared-} ]] || return 0
 recovery_variables_declared=yes
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../core/variables.bash
+source "${BASH_SOURCE[0]%/*}/../core/variables.bash"
 
 # ---- the command (command.bash)
 
@@ -45,7 +45,7 @@ declare -gA moving_titles=()  # by step
 kept_entries=()               # those that the preparation of a move keeps as done
 export -n step_of_entry facts_of_entry moving_titles kept_entries
 
-# ---- the rest of the host (host.bash)
+# ---- the rest of the host (rebuild/host.bash)
 
 export -n rest=rest-of-host # the name of its backup
 export -n facts=""          # host.json, or its draft
@@ -56,7 +56,7 @@ export -n facts=""          # host.json, or its draft
 #   aside  it goes into $kept/old (--data-only)
 export -n rest_mode=none
 
-# ---- the systems of both hosts (system.bash)
+# ---- the systems of both hosts (rebuild/system.bash)
 
 export -n systems=""                  # `systems` of the result
 export -n old_system="" own_system="" # such as "Debian 13"
@@ -64,11 +64,11 @@ export -n system_differences=""       # the words of systems.differences
 
 # ---- these get their values, and are explained, in the file that is named
 
-export -n kept caller                                      # host.bash
+export -n kept caller                                      # rebuild/host.bash
 export -n copy_unit copy_run copy_changes                  # rehearse.bash
 export -n kit_dir                                          # kit.bash
 export -n of_machine machine_units time_daemons time_paths # machine.bash
-export -n holds units_with_own_step vpn_units              # units.bash
+export -n holds units_with_own_step vpn_units              # rebuild/units.bash
 export -n database_units is_failed filled                  # services.bash
 export -n lasting_options                                  # move
 export -n beside_pids                                      # move/beside.bash
@@ -76,7 +76,7 @@ export -n note                                             # move/hand-over.bash
 export -n forward                                          # move/forward.bash
 export -n watch_units unit_path                            # move/undo.bash
 export -n scratch_appended scratch_shared scratch_returned # scratch.bash
-export -n step_titles folded_steps fold_end fold_title     # ../steps.bash
-export -n own_folder service_config                        # ../person.bash
-export -n has_majority lost_nodes                          # ../majority.bash
-export -n serve_hint                                       # ../ca-move.bash
+export -n step_titles folded_steps fold_end fold_title     # core/steps.bash
+export -n own_folder service_config                        # node/person.bash
+export -n has_majority lost_nodes                          # node/majority.bash
+export -n serve_hint                                       # node/ca-move.bash

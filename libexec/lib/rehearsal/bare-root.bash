@@ -56,7 +56,7 @@ bootstrap_system() {
     printf '%s\n' '127.0.0.1 localhost' "127.0.1.1 $(uname -n)" '::1 localhost ip6-localhost ip6-loopback' >"$root/etc/hosts"
 }
 
-# lend DIRECTORY NUMBER: shows it below /run in the copy, where ../recover/loans.bash takes it. Its owner may swap it for a link at any
+# lend DIRECTORY NUMBER: shows it below /run in the copy, where rebuild/loans.bash takes it. Its owner may swap it for a link at any
 # time, so root enters it, checks where it is, and then uses no path. A change of owner in the copy must not copy the files into the room.
 lend() (
     local layer=$changes/disk/layer-$2 place=$root/run/caxton-rehearsal/lent/$2

@@ -1,4 +1,4 @@
-# rehearsal/images.bash: gives Docker in a throwaway copy the images that it would pull; sourced by recover/containers.bash.
+# rehearsal/images.bash: gives Docker in a throwaway copy the images that it would pull; sourced by rebuild/containers.bash.
 #
 # That Docker has no network, and no daemon of the copy may enter the host's. So skopeo fetches each image, and Docker loads it.
 # shellcheck shell=bash

@@ -1,6 +1,6 @@
 # Decides how large the room of a rehearsal is, and what is lent to it. Pure.
 #
-# The input is what measure_needs prints (../recover/host.bash). $disk is what `cx-backup room` says, $is_own whether the server rehearses
+# The input is what measure_needs prints (rebuild/host.bash). $disk is what `cx-backup room` says, $is_own whether the server rehearses
 # itself, and $lends_all whether it lends also what would fit. The output is room.json (bare-root.bash), with limit_bytes and needed_bytes.
 
 def bare_system_bytes: 600e6;

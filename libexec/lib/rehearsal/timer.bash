@@ -4,8 +4,8 @@
 # The node's backup has the file, so it comes back in a recovery or a move.
 # shellcheck shell=bash
 # shellcheck disable=SC2016 # jq has its own variables
-# shellcheck source=../variables.bash
-source "${BASH_SOURCE[0]%/*}/../variables.bash"
+# shellcheck source=../core/variables.bash
+source "${BASH_SOURCE[0]%/*}/../core/variables.bash"
 
 rehearsal_choice_file() {
     echo "$(dirname "${CX_CONFIG:-/etc/caxton/config.yaml}")/rehearsals.json"

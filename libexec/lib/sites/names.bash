@@ -3,8 +3,8 @@
 # shellcheck shell=bash
 
 declare -g sites facts
-# shellcheck source=../owner.bash
-source "$sites/../owner.bash"
+# shellcheck source=../core/owner.bash
+source "$sites/../core/owner.bash"
 
 # as_nobody PROGRAM…: for a program that parses what any user may have written.
 as_nobody() {

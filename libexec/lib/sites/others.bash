@@ -57,7 +57,7 @@ find_others() {
         read -r address owner < <(find_listener "$port") || continue
         [[ $facts != *" $address:$port server "* && $facts != *":$port server $owner"$'\n'* ]] || continue
         echo "- *:$port server $owner"
-        # shellcheck source=names.bash
+        # shellcheck source=../sites/names.bash
         source "$sites/names.bash"
         case $address in
             '*' | 0.0.0.0) address=127.0.0.1 ;;

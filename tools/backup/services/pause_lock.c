@@ -21,7 +21,7 @@
 enum { ROUND_MS = 30 * 1000 };
 enum { LEASE_NAME_MAX = 64, LOOK_MS = 1000, CHECKS_MS = 60 * 1000, OUTPUT_MAX = 1024 * 1024 };
 
-/* Shortens a long name as lease_name in libexec/lib/lock.bash does. */
+/* Shortens a long name as lease_name in libexec/lib/core/lock.bash does. */
 static char *name_lock(const char *service)
 {
     CX_AUTO(cx_free) char *line = cx_format(CX_LEASE_CHANGE "service.%s\n", service);

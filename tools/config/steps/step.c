@@ -122,7 +122,7 @@ bool step_check_target(const config_step *step, const char *cluster, const char 
     return cx_hint(err, "set the clocks of both hosts by NTP");
 }
 
-/* The form of a version is that of libexec/lib/version.bash. */
+/* The form of a version is that of libexec/lib/change/version.bash. */
 static bool is_option_value(const char *option, const char *value)
 {
     cx_err ignored;

@@ -1,4 +1,4 @@
-/* The versions of services, by the same rules as libexec/lib/version.bash. Pure: texts. */
+/* The versions of services, by the same rules as libexec/lib/change/version.bash. Pure: texts. */
 #pragma once
 
 #include "base/mem.h"

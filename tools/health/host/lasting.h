@@ -1,6 +1,6 @@
 /* Which units and containers are meant to last, and how each of them is now.
  *
- * The inventory (libexec/lib/jq/host_facts.jq) and the list for a reboot (libexec/lib/boot.bash) ask the same of units, in other
+ * The inventory (libexec/lib/jq/host_facts.jq) and the list for a reboot (libexec/lib/change/boot.bash) ask the same of units, in other
  * languages. test/vectors/units.json has the cases for all three.
  *
  * Pure: no clock, no I/O. */

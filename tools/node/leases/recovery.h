@@ -12,7 +12,7 @@
  * NODE_LEASES_CARRIED.
  *
  * When most hosts are lost, no node knows the last fences. Recovery then writes a number above all of them into a file
- * beside config.yaml (libexec/lib/majority.bash). That is the least fence: leases.db keeps it, and nodes tell it to each other.
+ * beside config.yaml (libexec/lib/node/majority.bash). That is the least fence: leases.db keeps it, and nodes tell it to each other.
  * The file is {"format":1,"fence","nodes"?}. If it changes while the node runs, "nodes" is the lowered bootstrap_expect: so
  * the survivors need no restart. */
 #pragma once

@@ -1,7 +1,7 @@
 /* A restore as a part of `caxton recover`: asks fate.c about each path, and takes only those whose fate is this restore's. One in
  * place takes what comes back; one into a target takes what is put aside.
  *
- * The plan is a JSON object that libexec/lib/recover/places.bash writes. All paths in it are absolute, and each key may be left out:
+ * The plan is a JSON object that libexec/lib/rebuild/places.bash writes. All paths in it are absolute, and each key may be left out:
  *
  *   paths              what the backup is of
  *   below, only        no other paths than those in these directories, or than exactly these

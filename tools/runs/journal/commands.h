@@ -1,4 +1,4 @@
-/* The commands for the journals of procedures. libexec/lib/journal.bash and resume.bash call them. */
+/* The commands for the journals of procedures. libexec/lib/core/journal.bash and change/resume.bash call them. */
 #pragma once
 
 #include "cli/cli.h"

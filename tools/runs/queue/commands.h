@@ -1,4 +1,4 @@
-/* The commands for the queue of changes (rivals.h). libexec/lib/lock.bash calls them. */
+/* The commands for the queue of changes (rivals.h). libexec/lib/core/lock.bash calls them. */
 #pragma once
 
 #include "cli/cli.h"
