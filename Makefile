@@ -211,8 +211,8 @@ $(FUZZ)/system.pch: FORCE
 	  $(FUZZ_CC) -D_GNU_SOURCE $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -x c-header -o $@ -
 
 # What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
-OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/core/%.o tools/gossip/wire/%.o tools/gossip/sim/%.o \
-                tools/node/leases/recovery_rules.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
+OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/core/%.o tools/gossip/timing/%.o tools/gossip/wire/%.o \
+                tools/gossip/sim/%.o tools/node/leases/recovery_rules.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(OPTIMISED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
 $(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=
 
@@ -286,6 +286,7 @@ curves-doc: all
 
 layers: all
 	@CX_BUILD=$(BUILD) scripts/layers
+	@scripts/shell-layers
 
 # Each version of clang-format lays some lines out in its own way: that of Debian 12 decides.
 style:

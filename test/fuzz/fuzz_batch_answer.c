@@ -8,7 +8,7 @@
 #include "health/checks/check.h"
 #include "health/checks/host_checks.h"
 #include "health/checks/print.h"
-#include "health/checks/recoverable.h"
+#include "health/collect/recoverable.h"
 #include "queue/batch.h"
 
 static void judge(cx_bytes text)

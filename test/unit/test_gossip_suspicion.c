@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "gossip/core/suspicion.h"
+#include "gossip/timing/suspicion.h"
 
 static void each_confirmation_brings_the_failure_closer(void **state)
 {

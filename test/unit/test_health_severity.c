@@ -8,7 +8,7 @@
 #include "health/checks/host_checks.h"
 #include "health/checks/judge.h"
 #include "health/checks/timer_checks.h"
-#include "health/checks/unwatched_sites.h"
+#include "health/collect/unwatched_sites.h"
 #include "health/services/outcome.h"
 #include "health/store/policy.h"
 

@@ -6,8 +6,8 @@
 #include <cmocka.h>
 
 #include "base/time.h"
-#include "health/checks/dumps.h"
-#include "health/checks/recoverable.h"
+#include "health/collect/dumps.h"
+#include "health/collect/recoverable.h"
 
 #define NOW         "2027-06-20T12:00:00Z"
 #define RECENT      "'2027-06-20T11:00:00Z'"

@@ -1,8 +1,8 @@
 /* audit verify: is the audit log whole and unchanged? */
-#include "audit.h"
 #include "base/io.h"
+#include "ca/records/audit.h"
+#include "ca/records/store.h"
 #include "commands.h"
-#include "store.h"
 
 struct audit_options {
     ca_place_options place;

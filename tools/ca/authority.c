@@ -3,10 +3,10 @@
 
 #include <openssl/x509.h>
 
+#include "ca/records/revocation.h"
 #include "change.h"
 #include "commands.h"
 #include "pki/csr.h"
-#include "revocation.h"
 #include "serve.h"
 
 struct authority_options {

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/io.h"
-#include "cert_files.h"
+#include "ca/files/cert_files.h"
+#include "ca/records/leaf.h"
 #include "commands.h"
-#include "leaf.h"
 #include "pki/authority.h"
 #include "pki/csr.h"
 #include "pki/san.h"

@@ -6,8 +6,8 @@
 #include <openssl/x509.h>
 
 #include "base/io.h"
+#include "ca/records/revocation.h"
 #include "pki/authority.h"
-#include "revocation.h"
 #include "serve.h"
 
 /* A node has one key. A person or a service may have one on each host. Once the old authority has expired (?2), a node

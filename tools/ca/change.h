@@ -11,7 +11,7 @@
  * file, and can run again. While there are two authorities, each signs the revocation list. */
 #pragma once
 
-#include "store.h"
+#include "ca/records/store.h"
 
 const char *ca_change_word(ca_change_state state);
 

@@ -2,11 +2,11 @@
 #include <openssl/x509.h>
 
 #include "base/io.h"
-#include "catch_up.h"
+#include "ca/files/owned.h"
+#include "ca/files/source.h"
+#include "ca/records/catch_up.h"
+#include "ca/records/revocation.h"
 #include "commands.h"
-#include "owned.h"
-#include "revocation.h"
-#include "source.h"
 
 struct crl_options {
     ca_key_options ca;

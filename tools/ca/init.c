@@ -5,11 +5,11 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "ca/records/store.h"
 #include "commands.h"
 #include "config/config.h"
 #include "pki/authority.h"
 #include "pki/trust.h"
-#include "store.h"
 
 struct init_options {
     ca_key_options ca;

@@ -9,16 +9,16 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "ca/files/sender_config.h"
+#include "ca/records/leaf.h"
+#include "ca/records/withdraw.h"
 #include "closed_ports.h"
 #include "commands.h"
 #include "config/config.h"
 #include "config/sender.h"
 #include "config/workstation.h"
 #include "emit.h"
-#include "leaf.h"
 #include "pki/san.h"
-#include "sender_config.h"
-#include "withdraw.h"
 
 struct issue_options {
     ca_key_options ca;

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "ca/records/leaf.h"
 #include "commands.h"
 #include "emit.h"
-#include "leaf.h"
 
 #define DAY_MS INT64_C(86400000)
 

@@ -1,9 +1,9 @@
 /* refresh: brings the certificates of this host up to date with the CA. A failure of one certificate
  * does not keep the others from their turn. */
 #include "base/io.h"
-#include "cert_files.h"
+#include "ca/files/cert_files.h"
+#include "ca/files/people.h"
 #include "commands.h"
-#include "people.h"
 #include "pki/authority.h"
 #include "pki/san.h"
 #include "service/notes.h"

@@ -10,10 +10,10 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "ca/records/leaf.h"
 #include "commands.h"
 #include "config/config.h"
 #include "emit.h"
-#include "leaf.h"
 
 enum { CALL_MS = 15000 };
 

@@ -8,11 +8,11 @@
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "catch_up.h"
+#include "ca/records/catch_up.h"
+#include "ca/records/revocation.h"
+#include "ca/records/withdraw.h"
 #include "commands.h"
 #include "config/config.h"
-#include "revocation.h"
-#include "withdraw.h"
 
 enum { STORE_MS = 60000, ANSWER_MAX = 1024 * 1024 };
 

@@ -2,8 +2,8 @@
  * and closes it, so that the commands of cx-ca can be used at the same time. */
 #pragma once
 
-#include "admission.h"
 #include "base/log.h"
+#include "ca/records/admission.h"
 #include "cli/cli.h"
 #include "http/server.h"
 #include "limit.h"

@@ -7,13 +7,13 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "ca/records/renewal.h"
+#include "ca/records/revocation.h"
+#include "ca/records/tokens.h"
 #include "config/address.h"
 #include "pki/csr.h"
 #include "pki/san.h"
-#include "renewal.h"
-#include "revocation.h"
 #include "serve.h"
-#include "tokens.h"
 
 enum { OWN_VALIDITY_DAYS = 90 };
 

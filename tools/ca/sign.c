@@ -3,16 +3,16 @@
  * while no other key holds a certificate for it. */
 #include <string.h>
 
-#include "admission.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "ca/records/admission.h"
+#include "ca/records/withdraw.h"
 #include "closed_ports.h"
 #include "commands.h"
 #include "emit.h"
 #include "pki/csr.h"
 #include "pki/san.h"
-#include "withdraw.h"
 
 struct sign_options {
     ca_key_options ca;

@@ -5,11 +5,11 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "ca/records/tokens.h"
 #include "closed_ports.h"
 #include "commands.h"
 #include "config/address.h"
 #include "config/config.h"
-#include "tokens.h"
 
 #define TTL_MAX_MS (INT64_C(30) * 24 * 60 * 60 * 1000)
 

@@ -7,10 +7,10 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "ca/records/store.h"
 #include "commands.h"
 #include "config/config.h"
 #include "pki/trust.h"
-#include "store.h"
 
 struct verify_options {
     ca_place_options place;

@@ -6,9 +6,9 @@
 #pragma once
 
 #include "gossip/core/broadcast.h"
-#include "gossip/core/coordinate.h"
 #include "gossip/core/core.h"
-#include "gossip/core/suspicion.h"
+#include "gossip/timing/coordinate.h"
+#include "gossip/timing/suspicion.h"
 #include "gossip/wire/wire.h"
 
 enum { CX_MEMBERS_MAX = 10000, CX_META_MAX = 512, CX_RTT_SAMPLES = 3, CX_VERSIONS = 6 };

@@ -4,7 +4,7 @@
 #include "api/client.h"
 #include "base/text.h"
 #include "health/alerts/alert.h"
-#include "health/checks/collect.h"
+#include "health/collect/collect.h"
 #include "policy/checks.h"
 #include "service/service.h"
 #include "silence.h"

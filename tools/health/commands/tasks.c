@@ -1,6 +1,6 @@
 /* tasks: what each maintenance task has last found on each host. */
 #include "commands.h"
-#include "health/checks/task_results.h"
+#include "health/collect/task_results.h"
 
 /* Without names, every member counts that should be there, so that a dead host is not passed over. */
 static bool find_nodes(const cx_run *run, cx_api *api, cx_api_nodes *nodes, cx_err *err)

@@ -37,7 +37,7 @@ json_t *service_check_certificate(const cx_config *config, const json_t *service
     const char *name = cx_json_text_or_empty(service, "service");
     const char *path =
         cx_json_text_or_empty(json_object_get(service, "certificate"), "certificate");
-    /* tools/ca/cert_files.h describes this mark. */
+    /* tools/ca/files/cert_files.h describes this mark. */
     CX_AUTO(cx_free)
     char *mark = cx_format("%.*s/.cx-%s.reload", (int)(strrchr(path, '/') - path), path, name);
     service_certificate facts = {.service = name,

@@ -16,9 +16,9 @@ typedef struct summary_facts {
     const json_t *alerts;  /* the alerts policy, from cx_policy_load */
     int64_t wall_ms;
     const json_t *silences;      /* those in force; NULL: not known */
-    const json_t *task_warnings; /* checks/task_results.h; NULL: none */
+    const json_t *task_warnings; /* collect/task_results.h; NULL: none */
     const json_t *old_copies;    /* service/old_copies.h; NULL: none */
-    bool has_needless_ports;     /* checks/own_host.h */
+    bool has_needless_ports;     /* collect/own_host.h */
 } summary_facts;
 
 void summary_write(const summary_facts *facts, cx_buffer *out);

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "health/checks/collect.h"
+#include "health/collect/collect.h"
 
 void watch_members_open(watch_members *members)
 {

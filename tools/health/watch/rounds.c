@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
-#include "health/checks/collect.h"
+#include "health/collect/collect.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 

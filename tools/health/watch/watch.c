@@ -3,7 +3,7 @@
 
 #include "base/proc.h"
 #include "base/time.h"
-#include "health/checks/collect.h"
+#include "health/collect/collect.h"
 #include "loop/daemon.h"
 #include "loop/timer.h"
 #include "watch_private.h"

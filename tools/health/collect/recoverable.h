@@ -9,7 +9,7 @@
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "check.h"
+#include "health/checks/check.h"
 
 void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health_node *node,
                                  int64_t wall_ms, json_t *checks);

@@ -1,4 +1,4 @@
-#include "gossip/core/coordinate.h"
+#include "gossip/timing/coordinate.h"
 
 #include <float.h>
 #include <math.h>

@@ -4,8 +4,8 @@
 
 #include "base/formats.h"
 #include "base/time.h"
+#include "health/checks/judge.h"
 #include "health/timers.h"
-#include "judge.h"
 #include "service/service.h"
 #include "unsaved_data.h"
 

@@ -3,7 +3,7 @@
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "check.h"
+#include "health/checks/check.h"
 
 /* Appends nothing for a node without that note. */
 void cx_health_check_issued(const cx_health_policy *policy, const cx_health_node *node,

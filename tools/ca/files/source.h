@@ -1,8 +1,8 @@
 /* Source: where a host gets certificates and trust from: the CA on this host, or `cx-ca serve`. */
 #pragma once
 
+#include "ca/records/store.h"
 #include "config/config.h"
-#include "store.h"
 
 typedef struct ca_source {
     const cx_run *run;

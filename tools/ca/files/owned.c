@@ -6,9 +6,9 @@
 
 #include "base/io.h"
 #include "base/user.h"
+#include "ca/records/place.h"
 #include "pki/cert.h"
 #include "pki/key.h"
-#include "place.h"
 
 enum { LOCK_WAIT_MS = 30000 };
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "judge.h"
+#include "health/checks/judge.h"
 
 /* Says who holds the certificate, and what to do. Caller owns. */
 static char *describe_end(const json_t *certificate, cx_check_kind kind, const char *ca_url)

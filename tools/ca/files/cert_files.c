@@ -10,9 +10,9 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "ca/records/leaf.h"
 #include "config/address.h"
 #include "config/sender.h"
-#include "leaf.h"
 #include "pki/authority.h"
 #include "pki/san.h"
 #include "sender_config.h"

@@ -7,7 +7,7 @@
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "check.h"
+#include "health/checks/check.h"
 
 void cx_health_check_unwatched_sites(const cx_health_policy *policy, const cx_health_node *node,
                                      json_t *checks);

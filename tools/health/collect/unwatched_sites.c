@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "judge.h"
+#include "health/checks/judge.h"
 
 enum { ARGUMENT_MAX = 64 /* a longer word would be broken across two lines of the status */ };
 

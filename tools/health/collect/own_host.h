@@ -2,7 +2,7 @@
 #pragma once
 
 #include "api/client.h"
-#include "check.h"
+#include "health/checks/check.h"
 
 /* Tells whether the host has lost an address of its configuration; `reason` then says so, with the command that helps.
  * Behind NAT the advertised address is never the host's own. So it counts only if `api` is given, after a call to that address

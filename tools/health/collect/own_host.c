@@ -8,9 +8,9 @@
 #include "command/kit_note.h"
 #include "config/address.h"
 #include "config/workstation.h"
+#include "health/checks/host_checks.h"
+#include "health/checks/judge.h"
 #include "health/host/cut_restores.h"
-#include "host_checks.h"
-#include "judge.h"
 
 enum { CALL_MS = 2000 };
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "api/client.h"
-#include "check.h"
+#include "health/checks/check.h"
 
 /* What is looked at. */
 typedef struct health_parts {

@@ -1,4 +1,4 @@
-#include "gossip/core/suspicion.h"
+#include "gossip/timing/suspicion.h"
 
 #include <math.h>
 

@@ -4,7 +4,7 @@
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "check.h"
+#include "health/checks/check.h"
 
 void cx_health_check_own_ports(const cx_health_policy *policy, const cx_health_node *node,
                                json_t *checks);

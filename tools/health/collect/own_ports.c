@@ -1,6 +1,6 @@
 #include "own_ports.h"
 
-#include "judge.h"
+#include "health/checks/judge.h"
 
 void cx_health_check_own_ports(const cx_health_policy *policy, const cx_health_node *node,
                                json_t *checks)

@@ -5,15 +5,15 @@
 
 #include <openssl/x509.h>
 
-#include "admission.h"
 #include "api/client.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "ca/records/admission.h"
+#include "ca/records/renewal.h"
 #include "pki/anchor.h"
 #include "pki/authority.h"
 #include "pki/peer.h"
 #include "pki/renew.h"
-#include "renewal.h"
 
 enum { CALL_MS = 15000, BUSY_TRIES = 10, BUSY_PAUSE_MS = 1000 };
 

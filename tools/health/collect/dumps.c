@@ -1,6 +1,6 @@
 #include "dumps.h"
 
-#include "judge.h"
+#include "health/checks/judge.h"
 
 /* Returns the copy that stands last in a service's note, which is the newest; NULL: it has none. */
 static const json_t *find_newest_copy(const json_t *note)

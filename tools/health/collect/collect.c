@@ -6,13 +6,13 @@
 #include "base/time.h"
 #include "config/workstation.h"
 #include "dumps.h"
+#include "health/checks/host_checks.h"
+#include "health/checks/timer_checks.h"
 #include "health/lost_nodes.h"
-#include "host_checks.h"
 #include "issued_checks.h"
 #include "own_host.h"
 #include "own_ports.h"
 #include "recoverable.h"
-#include "timer_checks.h"
 #include "unwatched_sites.h"
 
 enum { SETTLE_MS = 2000, SETTLE_LOOK_MS = 200 };

@@ -4,7 +4,7 @@
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "check.h"
+#include "health/checks/check.h"
 
 /* Appends nothing for a host that has saved no dump. */
 void cx_health_check_dumps(const cx_health_policy *policy, const cx_health_node *node,
