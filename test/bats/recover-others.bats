@@ -39,7 +39,7 @@ tell() {
     echo "${2-$lone}" >plan
     mkdir -p data-settings/current/services
     run -0 --separate-stderr on_host <<END
-        for file in websites start recover/{look,others}; do source "\$lib/\$file.bash"; done
+        for file in sites/websites node/start recover/{look,others}; do source "\$lib/\$file.bash"; done
         ip link add card type veth && ip address add 192.0.2.7/24 dev card && ip link set card up && ip route add default dev card
         planned_value() { echo "\$PWD/data"; }
         mkdir "\$scratch/owner" && touch "\$scratch"/owner/{operator.crt,config.yaml}
