@@ -52,7 +52,11 @@ type_in() {
     wait_until 240 grep -q node_down "$HOOKED/received"
     type_in "$(block "$page" Alerts)"
     assert_output --partial node_down
-    type_in "$(block "$page" Runbooks) --yes"
+    # These hosts have no ssh between them.
+    run -1 as_user node-1 "$(block "$page" Runbooks) --yes" </dev/null
+    assert_output --partial "log in there"
+    enter node-3 "$(block "$page" Runbooks) --yes"
+    await_end
     on node-3 systemctl is-active cx-node
 }
 
