@@ -95,7 +95,7 @@ FIXTURES := $(call objects,$(filter-out test/unit/test_%,$(wildcard test/unit/*.
 # ---- rules
 
 # Few files say the version: another one compiles those alone, and links.
-SAYING := lib/cli/cli.o lib/http/client_direct.o lib/http/client_web.o test/unit/test_cli.o
+SAYING := lib/cli/cli.o lib/http/client_curl.o test/unit/test_cli.o
 SAID    = -DCX_VERSION='"$(VERSION)"'
 $(SAYING:%=$(BUILD)/%) $(SAYING:%=build-fuzz/%): override CPPFLAGS += $(SAID)
 $(SAYING:%=$(BUILD)/%): $(BUILD)/said

@@ -36,11 +36,10 @@ TAILQ_HEAD(entries, entry);
 
 struct cx_http_loop {
     struct event_base *loop;
-    cx_http_direct *direct;
-    cx_http_web *web;   /* NULL until a request needs it */
+    cx_http_curl *curl;
     struct event *kick; /* starts the waiting requests */
     struct entries waiting, running;
-    size_t running_count, parallel_max, kept_max;
+    size_t running_count, parallel_max;
 };
 
 struct cx_http {
@@ -139,12 +138,7 @@ static void on_ended(cx_http_call *call)
     finish_entry(entry);
 }
 
-static bool is_direct(const cx_http_call *call)
-{
-    return call->is_https && !call->request->verify_by_name;
-}
-
-/* Sets the host, port and target of the call (RFC 3986, 3). */
+/* Sets the host and port of the call, for its messages (RFC 3986, 3). */
 static bool split_url(const char *url, cx_http_call *call, cx_err *err)
 {
     call->is_https = strncasecmp(url, "https://", strlen("https://")) == 0;
@@ -161,7 +155,6 @@ static bool split_url(const char *url, cx_http_call *call, cx_err *err)
     CX_AUTO(cx_free) char *address = cx_format("%.*s", (int)(authority + size - host), host);
     cx_err ignored;
 
-    call->target = authority + size;
     /* The rest of the URL may be a secret. */
     if (!cx_parse_host_port(address, call->is_https ? 443 : 80, &call->host, &call->port, &ignored))
         return cx_fail(err, CX_INVALID, "URL %.*s%s: no valid host and port",
@@ -200,15 +193,10 @@ static bool start_entry(cx_http_loop *http, struct entry *entry, cx_err *err)
     };
     if (!split_url(request->url, &entry->call, err))
         return false;
-    if (!is_direct(&entry->call))
-        return (http->web != NULL ||
-                cx_http_web_open(http->loop, http->kept_max, &http->web, err)) &&
-               cx_http_web_start(http->web, &entry->call, err);
-    if (request->tls_hook == NULL)
+    if (entry->call.is_https && !request->verify_by_name && request->tls_hook == NULL)
         return cx_fail(err, CX_INVALID, "%s: https needs a way to verify the peer",
                        entry->call.host_port);
-    cx_http_direct_start(http->direct, &entry->call);
-    return true;
+    return cx_http_curl_start(http->curl, &entry->call, err);
 }
 
 static void on_kick(evutil_socket_t fd, short what, void *arg)
@@ -234,10 +222,7 @@ static void abort_entries(cx_http_loop *http)
     struct entry *entry;
 
     while ((entry = TAILQ_FIRST(&http->running))) {
-        if (is_direct(&entry->call))
-            cx_http_direct_abort(&entry->call);
-        else
-            cx_http_web_abort(http->web, &entry->call);
+        cx_http_curl_abort(http->curl, &entry->call);
         remove_running(http, entry);
         TAILQ_INSERT_TAIL(&aborted, entry, link);
     }
@@ -379,10 +364,9 @@ cx_http_loop *cx_http_loop_open(struct event_base *loop, size_t parallel_max)
 
     assert(parallel_max > 0);
     *http = (cx_http_loop){.loop = loop,
-                           .direct = cx_http_direct_open(loop, parallel_max),
+                           .curl = cx_http_curl_open(loop, parallel_max),
                            .kick = evtimer_new(loop, on_kick, http),
-                           .parallel_max = parallel_max,
-                           .kept_max = parallel_max};
+                           .parallel_max = parallel_max};
     TAILQ_INIT(&http->waiting);
     TAILQ_INIT(&http->running);
     return http;
@@ -395,8 +379,7 @@ void cx_http_loop_close(cx_http_loop **owner)
     if (http == NULL)
         return;
     abort_entries(http);
-    cx_http_direct_close(&http->direct);
-    cx_http_web_close(&http->web);
+    cx_http_curl_close(&http->curl);
     event_free(http->kick);
     cx_free(&http);
 }

@@ -1,7 +1,6 @@
 /* HTTP client: one request or many at once, each with a deadline and a bounded answer.
  *
- * A request with a TLS hook goes to a member of the cluster, by OpenSSL alone. All others go through
- * libcurl, which is loaded only then (http/curl.h). The process must ignore SIGPIPE.
+ * libcurl makes the transfers. A request with a TLS hook goes to a member of the cluster. The process must ignore SIGPIPE.
  *
  * TLS identity is checked by whoever owns the policy (pki: a peer is accepted by its SPIFFE URI):
  * the owner passes a hook that prepares the SSL_CTX; http knows nothing of it. The same address may be
@@ -44,7 +43,6 @@ typedef struct cx_http_request {
      * only. */
     const char *tls_identity;
 
-    /* The rest is for requests without a hook. */
     bool answer_cut; /* a longer body is left unread, and no failure: the caller needs the status */
     int stall_seconds; /* lost when less than 1 KiB a second moves for so long; 0: never */
     /* Verify as browsers do, by the system's CA store and the host name (webhooks, S3). */

@@ -1,4 +1,4 @@
-/* Codes and messages of failed HTTP requests, the same for both transports. */
+/* Codes and messages of failed HTTP requests. */
 #include <ctype.h>
 #include <string.h>
 

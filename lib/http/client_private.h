@@ -1,7 +1,6 @@
 /* Inside the HTTP client; the contract is http/client.h.
  *
- * client.c queues the requests and gives each to one of two transports: `direct` for the members
- * of the cluster, `web` (libcurl) for everything else. client_errors.c has the error messages of both. */
+ * client.c queues the requests, client_curl.c makes the transfers, and client_errors.c has their error messages. */
 #pragma once
 
 #include <event2/event.h>
@@ -12,7 +11,7 @@ enum { CX_HTTP_HEADERS_MAX = 64 * 1024 }; /* bytes of an answer's head */
 
 #define CX_HTTP_USER_AGENT "cx/" CX_VERSION
 
-/* One request, as a transport gets it. All of it lives until `ended` or an abort. */
+/* One request, as libcurl gets it. All of it lives until `ended` or an abort. */
 typedef struct cx_http_call {
     const cx_http_request *request;
     cx_http_answer *answer;
@@ -21,34 +20,24 @@ typedef struct cx_http_call {
     bool is_https;
     char *host; /* an IPv6 address has no brackets here */
     uint16_t port;
-    char *host_port;    /* for messages, and the header Host */
-    const char *target; /* what follows the port in the URL; may be empty */
+    char *host_port; /* for messages */
     int64_t started_ms;
     int64_t timeout_ms, connect_timeout_ms; /* from started_ms; both above 0 */
-    /* The transport calls it from the loop, once, when answer has a status or an error. */
+    /* Called from the loop, once, when answer has a status or an error. */
     void (*ended)(struct cx_http_call *call);
-    void *transfer; /* the transport's own */
+    void *transfer; /* client_curl.c's own */
 } cx_http_call;
 
-/* ---- Both transports: after `start` has failed, or after `abort`, there is no call of `ended`.
- * No call may be under way when a transport is closed.
+/* ---- Transfers: after `start` has failed, or after `abort`, there is no call of `ended`.
+ * No call may be under way at `close`.
  * kept_max: connections that stay open for later requests. */
 
-typedef struct cx_http_direct cx_http_direct;
+typedef struct cx_http_curl cx_http_curl;
 
-cx_http_direct *cx_http_direct_open(struct event_base *loop, size_t kept_max);
-void cx_http_direct_close(cx_http_direct **owner);
-void cx_http_direct_start(cx_http_direct *direct, cx_http_call *call);
-void cx_http_direct_abort(cx_http_call *call);
-
-typedef struct cx_http_web cx_http_web;
-
-/* Loads libcurl; fails as cx_curl_load does. */
-CX_MUST_CHECK bool cx_http_web_open(struct event_base *loop, size_t kept_max, cx_http_web **web,
-                                    cx_err *err);
-void cx_http_web_close(cx_http_web **owner);
-CX_MUST_CHECK bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err);
-void cx_http_web_abort(cx_http_web *web, cx_http_call *call);
+cx_http_curl *cx_http_curl_open(struct event_base *loop, size_t kept_max);
+void cx_http_curl_close(cx_http_curl **owner);
+CX_MUST_CHECK bool cx_http_curl_start(cx_http_curl *curl, cx_http_call *call, cx_err *err);
+void cx_http_curl_abort(cx_http_curl *curl, cx_http_call *call);
 
 /* ---- Why a call failed. Each sets the error of its answer, and returns false. */
 

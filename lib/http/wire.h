@@ -1,4 +1,4 @@
-/* HTTP/1.1 (RFC 9112), read strictly: a request's head, a chunked body, and a node's answer.
+/* HTTP/1.1 (RFC 9112), read strictly: a request's head, and a chunked body.
  *
  * Strict means that two readers can't understand it differently, which is what request smuggling
  * lives on: lines end in CRLF, no folding, no blank before a colon, one Host, Content-Length or
@@ -64,32 +64,3 @@ typedef struct cx_httpwire_chunked {
  * up), or the status of the refusal: 400 or 413. */
 CX_MUST_CHECK int cx_httpwire_chunked_take(cx_httpwire_chunked *chunked, cx_bytes *input,
                                            size_t body_max, cx_buffer *body);
-
-/* An answer in progress. The caller sets the first three fields; the rest begins as 0. */
-typedef struct cx_httpwire_reader {
-    size_t head_max, body_max;
-    bool is_for_head; /* the request was HEAD, so no body follows */
-    enum {
-        CX_READER_HEAD,
-        CX_READER_LENGTH,
-        CX_READER_CHUNKS,
-        CX_READER_UNTIL_CLOSE, /* the body ends with the connection */
-        CX_READER_DONE,
-    } state;
-    int status;      /* known after the head; interim answers (1xx) are skipped */
-    bool keep_alive; /* when DONE: the connection can take another request */
-    uint64_t left;   /* LENGTH: bytes still to come */
-    cx_httpwire_chunked chunked;
-} cx_httpwire_reader;
-
-typedef enum cx_httpwire_fault {
-    CX_HTTPWIRE_FINE,
-    CX_HTTPWIRE_MALFORMED,
-    CX_HTTPWIRE_HEAD_TOO_LARGE,
-    CX_HTTPWIRE_BODY_TOO_LARGE,
-} cx_httpwire_fault;
-
-/* Adds the next bytes of an answer to head (its lines as they came) and to body. Neither gets longer
- * than its limit. After a fault the reader is not used again. */
-CX_MUST_CHECK cx_httpwire_fault cx_httpwire_read(cx_httpwire_reader *reader, cx_bytes input,
-                                                 cx_buffer *head, cx_buffer *body);

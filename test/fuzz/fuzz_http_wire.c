@@ -1,11 +1,11 @@
 /* Any bytes as a request: the head up to its blank line, the rest as a chunked body, which must come
- * out the same in one piece and byte by byte. And the same bytes as a node's answer. */
+ * out the same in one piece and byte by byte. */
 #include <assert.h>
 #include <string.h>
 
 #include "http/wire.h"
 
-enum { HEAD_MAX = 1000, BODY_MAX = 1000 };
+enum { BODY_MAX = 1000 };
 
 static bool is_clean(const char *text)
 {
@@ -66,32 +66,6 @@ static void body_is_the_same_in_pieces(cx_bytes text)
     assert(cx_bytes_equal(cx_buffer_bytes(&whole), cx_buffer_bytes(&pieces)));
 }
 
-static bool read_answer(cx_bytes text, size_t step, cx_httpwire_reader *reader, cx_buffer *body)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer head = {0};
-    cx_httpwire_fault fault = CX_HTTPWIRE_FINE;
-
-    *reader = (cx_httpwire_reader){.head_max = HEAD_MAX, .body_max = BODY_MAX};
-    for (size_t used = 0; used < text.size && fault == CX_HTTPWIRE_FINE; used += step)
-        fault = cx_httpwire_read(reader, (cx_bytes){text.data + used, step}, &head, body);
-    assert(head.size <= HEAD_MAX && body->size <= BODY_MAX);
-    return fault == CX_HTTPWIRE_FINE;
-}
-
-static void answer_is_the_same_in_pieces(cx_bytes text)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer body = {0}, pieces = {0};
-    cx_httpwire_reader reader, by_bytes;
-    bool is_fine = read_answer(text, text.size, &reader, &body);
-
-    assert(read_answer(text, 1, &by_bytes, &pieces) == is_fine);
-    if (!is_fine)
-        return;
-    assert(reader.state == by_bytes.state && reader.keep_alive == by_bytes.keep_alive);
-    assert(reader.state == CX_READER_HEAD || (reader.status >= 200 && reader.status < 600));
-    assert(cx_bytes_equal(cx_buffer_bytes(&body), cx_buffer_bytes(&pieces)));
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *end = size > 0 ? memmem(data, size, "\r\n\r\n", 4) : NULL;
@@ -99,6 +73,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     head_is_sound((cx_bytes){data, head_size});
     body_is_the_same_in_pieces((cx_bytes){data + head_size, size - head_size});
-    answer_is_the_same_in_pieces((cx_bytes){data, size});
     return 0;
 }

@@ -4,11 +4,12 @@
 #include <string.h>
 #include <time.h>
 
+#include <curl/curl.h>
+
 #include "action_words.h"
 #include "base/interrupt.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "http/curl.h"
 #include "mail_greeting.h"
 
 enum {
@@ -120,7 +121,7 @@ static bool is_connected(const struct dialogue *dialogue)
 {
     curl_off_t took_us = 0;
 
-    cx_curl->easy_getinfo(dialogue->curl, CURLINFO_CONNECT_TIME_T, &took_us);
+    curl_easy_getinfo(dialogue->curl, CURLINFO_CONNECT_TIME_T, &took_us);
     return dialogue->is_greeted || took_us > 0;
 }
 
@@ -144,7 +145,7 @@ static struct curl_slist *recipients_of(const json_t *definition)
     json_array_foreach (json_object_get(definition, "to"), at, address) {
         CX_AUTO(cx_free) char *text = cx_format("<%s>", json_string_value(address));
 
-        list = cx_curl->slist_append(list, text);
+        list = curl_slist_append(list, text);
     }
     return list;
 }
@@ -154,19 +155,19 @@ static void set_options(CURL *curl, const json_t *definition, const char *url, c
 {
     const char *username = cx_json_text_or_empty(definition, "username");
 
-    cx_curl->easy_setopt(curl, CURLOPT_URL, url);
-    cx_curl->easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
-    cx_curl->easy_setopt(curl, CURLOPT_USE_SSL, mode->use_ssl);
-    cx_curl->easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-    cx_curl->easy_setopt(curl, CURLOPT_PROXY, "");
-    cx_curl->easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    cx_curl->easy_setopt(curl, CURLOPT_MAIL_FROM, from);
-    cx_curl->easy_setopt(curl, CURLOPT_UPLOAD, 1L);
-    cx_curl->easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_output);
+    curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
+    curl_easy_setopt(curl, CURLOPT_USE_SSL, mode->use_ssl);
+    curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from);
+    curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_output);
     if (username[0] != '\0')
-        cx_curl->easy_setopt(curl, CURLOPT_USERNAME, username);
+        curl_easy_setopt(curl, CURLOPT_USERNAME, username);
     if (password != NULL)
-        cx_curl->easy_setopt(curl, CURLOPT_PASSWORD, password);
+        curl_easy_setopt(curl, CURLOPT_PASSWORD, password);
 }
 
 /* The steps have their own deadlines. libcurl's limits end a server that keeps talking. */
@@ -177,17 +178,17 @@ static void set_dialogue(CURL *curl, struct dialogue *dialogue)
     dialogue->curl = curl;
     dialogue->started_ms = cx_now_ms();
     dialogue->deadline_ms = dialogue->started_ms + dialogue->step_ms;
-    cx_curl->easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)longest_ms);
-    cx_curl->easy_setopt(curl, CURLOPT_SERVER_RESPONSE_TIMEOUT, (long)(longest_ms / 1000));
-    cx_curl->easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)(2 * longest_ms));
-    cx_curl->easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L); /* so QUIT is a step, too */
-    cx_curl->easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-    cx_curl->easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
-    cx_curl->easy_setopt(curl, CURLOPT_XFERINFODATA, dialogue);
-    cx_curl->easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
-    cx_curl->easy_setopt(curl, CURLOPT_READDATA, dialogue);
-    cx_curl->easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
-    cx_curl->easy_setopt(curl, CURLOPT_HEADERDATA, dialogue);
+    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)longest_ms);
+    curl_easy_setopt(curl, CURLOPT_SERVER_RESPONSE_TIMEOUT, (long)(longest_ms / 1000));
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)(2 * longest_ms));
+    curl_easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L); /* so QUIT is a step, too */
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, dialogue);
+    curl_easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
+    curl_easy_setopt(curl, CURLOPT_READDATA, dialogue);
+    curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
+    curl_easy_setopt(curl, CURLOPT_HEADERDATA, dialogue);
 }
 
 static bool explain_failure(CURL *curl, CURLcode code, const char *server, const char *detail,
@@ -197,7 +198,7 @@ static bool explain_failure(CURL *curl, CURLcode code, const char *server, const
     const char *refusal = dialogue->refusal;
     long status = 0;
 
-    cx_curl->easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     outcome->status = refusal[0] != '\0' ? (int)strtol(refusal, NULL, 10) : (int)status;
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "mail by %s: interrupted", server);
@@ -214,7 +215,7 @@ static bool explain_failure(CURL *curl, CURLcode code, const char *server, const
     if (refusal[0] != '\0')
         return cx_fail(err, CX_UNAVAILABLE, "mail by %s: the server says: %s", server, refusal);
     return cx_fail(err, CX_UNAVAILABLE, "mail by %s: %s", server,
-                   detail[0] != '\0' ? detail : cx_curl->easy_strerror(code));
+                   detail[0] != '\0' ? detail : curl_easy_strerror(code));
 }
 
 static bool deliver_mail(CURL *curl, const json_t *definition, struct dialogue *dialogue,
@@ -225,12 +226,12 @@ static bool deliver_mail(CURL *curl, const json_t *definition, struct dialogue *
     CURLcode code;
 
     set_dialogue(curl, dialogue);
-    cx_curl->easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
-    cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT, to);
-    cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
-    code = cx_curl->easy_perform(curl);
-    cx_curl->easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
-    cx_curl->slist_free_all(to);
+    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
+    curl_easy_setopt(curl, CURLOPT_MAIL_RCPT, to);
+    curl_easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
+    code = curl_easy_perform(curl);
+    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
+    curl_slist_free_all(to);
     if (code == CURLE_OK)
         return true;
     dialogue->outcome->refused[0] = '\0'; /* nobody has got the mail: the error says why */
@@ -271,14 +272,12 @@ bool cx_action_mail(const json_t *definition, const json_t *notices, const char 
     if (!cx_notices_mail(notices, from, json_object_get(definition, "to"), date, &mail, err))
         return false;
     url = make_url(mode, host, port);
-    if (!cx_curl_load(err))
-        return false;
-    curl = cx_curl->easy_init();
+    curl = curl_easy_init();
     if (curl == NULL)
         return cx_fail(err, CX_INTERNAL, "libcurl can't be initialised");
     set_options(curl, definition, url, sender, password, mode);
     dialogue.rest = cx_buffer_bytes(&mail);
     sent = deliver_mail(curl, definition, &dialogue, err);
-    cx_curl->easy_cleanup(curl);
+    curl_easy_cleanup(curl);
     return sent;
 }

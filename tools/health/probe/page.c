@@ -6,10 +6,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include <curl/curl.h>
+
 #include "base/io.h"
 #include "base/secret.h"
 #include "base/time.h"
-#include "http/curl.h"
 #include "page_text.h"
 #include "probe.h"
 
@@ -64,17 +65,17 @@ static char *url_part(CURLU *url, CURLUPart part, unsigned flags)
 {
     char *text = NULL, *copy;
 
-    cx_curl->url_get(url, part, &text, flags);
+    curl_url_get(url, part, &text, flags);
     copy = cx_strdup(text != NULL ? text : "");
-    cx_curl->free(text);
+    curl_free(text);
     return copy;
 }
 
 /* False: it is no URL of http or https. */
 static bool place_read(const char *text, struct place *place)
 {
-    CURLU *url = cx_curl->url();
-    bool is_url = cx_curl->url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK;
+    CURLU *url = curl_url();
+    bool is_url = curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK;
     CX_AUTO(cx_free) char *port = url_part(url, CURLUPART_PORT, 0);
     CX_AUTO(cx_free) char *path = url_part(url, CURLUPART_PATH, 0);
 
@@ -86,7 +87,7 @@ static bool place_read(const char *text, struct place *place)
     path[strcspn(path, ";")] = '\0';
     place->shown =
         cx_format("%s://%s%s%s%s", place->scheme, place->host, port[0] ? ":" : "", port, path);
-    cx_curl->url_cleanup(url);
+    curl_url_cleanup(url);
     return is_url && (strcmp(place->scheme, "http") == 0 || strcmp(place->scheme, "https") == 0);
 }
 
@@ -137,7 +138,7 @@ static size_t on_body(char *data, size_t size, size_t count, void *arg)
     struct visit *visit = arg;
 
     (void)size; /* always 1 */
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
+    curl_easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
     /* libcurl does not look at the clock while it unpacks, and a few bytes can unpack to gigabytes. */
     visit->is_late = cx_now_ms() > visit->probe->until_ms;
     if (is_redirect_to_follow(visit))
@@ -180,8 +181,8 @@ static CURLcode perform(struct visit *visit)
 
     if (left_ms <= 0)
         return CURLE_OPERATION_TIMEDOUT;
-    cx_curl->easy_setopt(visit->handle, CURLOPT_TIMEOUT_MS, (long)left_ms);
-    return cx_curl->easy_perform(visit->handle);
+    curl_easy_setopt(visit->handle, CURLOPT_TIMEOUT_MS, (long)left_ms);
+    return curl_easy_perform(visit->handle);
 }
 
 /* To read the file of all CAs takes ten times as long as a handshake. Their directory gives the one that is needed, so
@@ -191,12 +192,12 @@ static CURLcode perform_trusting(struct visit *visit)
     char *all_cas = NULL;
     CURLcode result;
 
-    cx_curl->easy_setopt(visit->handle, CURLOPT_CAINFO, NULL);
+    curl_easy_setopt(visit->handle, CURLOPT_CAINFO, NULL);
     result = perform(visit);
     if (result != CURLE_PEER_FAILED_VERIFICATION && result != CURLE_SSL_CACERT_BADFILE)
         return result;
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_CAINFO, &all_cas);
-    cx_curl->easy_setopt(visit->handle, CURLOPT_CAINFO, all_cas);
+    curl_easy_getinfo(visit->handle, CURLINFO_CAINFO, &all_cas);
+    curl_easy_setopt(visit->handle, CURLOPT_CAINFO, all_cas);
     return perform(visit);
 }
 
@@ -205,7 +206,7 @@ static int64_t read_time_ms(const struct curl_slist *fields, const char *name)
 {
     for (const struct curl_slist *field = fields; field != NULL; field = field->next)
         if (cx_starts_with(field->data, name)) {
-            time_t seconds = cx_curl->getdate(field->data + strlen(name), NULL);
+            time_t seconds = curl_getdate(field->data + strlen(name), NULL);
 
             return seconds > 0 ? (int64_t)seconds * 1000 : 0;
         }
@@ -217,7 +218,7 @@ static void note_earliest_end(struct visit *visit)
 {
     struct curl_certinfo *chain = NULL;
 
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_CERTINFO, &chain);
+    curl_easy_getinfo(visit->handle, CURLINFO_CERTINFO, &chain);
     for (int i = 0; chain != NULL && i < chain->num_of_certs; i++) {
         int64_t ends_ms = read_time_ms(chain->certinfo[i], "Expire date:");
 
@@ -241,16 +242,16 @@ static CURLcode request(struct visit *visit, const char *url)
 
     snprintf(probe->target, sizeof probe->target, "%.*s", (int)strcspn(host, "]"), host);
     probe->address[0] = '\0';
-    cx_curl->easy_setopt(visit->handle, CURLOPT_URL, url);
-    cx_curl->easy_setopt(visit->handle, CURLOPT_HTTPHEADER, is_trusted ? visit->header_list : NULL);
-    cx_curl->easy_setopt(visit->handle, CURLOPT_COOKIE, is_trusted ? visit->cookie : NULL);
-    cx_curl->easy_setopt(visit->handle, CURLOPT_IPRESOLVE,
-                         strcasecmp(visit->first.host, visit->place.host) == 0
-                             ? visit->family
-                             : CURL_IPRESOLVE_WHATEVER);
+    curl_easy_setopt(visit->handle, CURLOPT_URL, url);
+    curl_easy_setopt(visit->handle, CURLOPT_HTTPHEADER, is_trusted ? visit->header_list : NULL);
+    curl_easy_setopt(visit->handle, CURLOPT_COOKIE, is_trusted ? visit->cookie : NULL);
+    curl_easy_setopt(visit->handle, CURLOPT_IPRESOLVE,
+                     strcasecmp(visit->first.host, visit->place.host) == 0
+                         ? visit->family
+                         : CURL_IPRESOLVE_WHATEVER);
     result = perform_trusting(visit);
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_PRIMARY_IP, &address);
+    curl_easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
+    curl_easy_getinfo(visit->handle, CURLINFO_PRIMARY_IP, &address);
     /* After a failure, that may be the address of the request before. */
     if (address != NULL && address[0] != '\0' &&
         (visit->status != 0 || probe->address[0] == '\0') && result != CURLE_COULDNT_RESOLVE_HOST)
@@ -284,11 +285,11 @@ static void say_place(struct visit *visit, int64_t redirects)
 static void judge_failure(struct visit *visit, CURLcode result)
 {
     const char *reason = visit->detail[0] != '\0' ? without_secrets(visit, visit->detail)
-                                                  : cx_curl->easy_strerror(result);
+                                                  : curl_easy_strerror(result);
     char limit[CX_TIME_TEXT_SIZE];
     long number = 0;
 
-    cx_curl->easy_getinfo(visit->handle, CURLINFO_OS_ERRNO, &number);
+    curl_easy_getinfo(visit->handle, CURLINFO_OS_ERRNO, &number);
     if (result == CURLE_COULDNT_CONNECT && number != 0)
         reason = strerrordesc_np((int)number);
     /* Only libcurl's text says in which step the time ran out. */
@@ -389,7 +390,7 @@ static void follow(struct visit *visit, const char *first_url)
             memcpy(visit->first_address, visit->probe->address, sizeof visit->first_address);
             visit->has_connected = result != CURLE_COULDNT_CONNECT;
         }
-        cx_curl->easy_getinfo(visit->handle, CURLINFO_REDIRECT_URL, &location);
+        curl_easy_getinfo(visit->handle, CURLINFO_REDIRECT_URL, &location);
         if (result == CURLE_OK && is_redirect_to_follow(visit) && location != NULL &&
             place_read(location, &next) && redirects < visit->redirects_max) {
             cx_free(&url);
@@ -419,8 +420,8 @@ static void follow(struct visit *visit, const char *first_url)
 static void visit_close(struct visit *visit)
 {
     if (visit->handle != NULL) {
-        cx_curl->easy_cleanup(visit->handle);
-        cx_curl->slist_free_all(visit->header_list);
+        curl_easy_cleanup(visit->handle);
+        curl_slist_free_all(visit->header_list);
     }
     cx_list_free(&visit->headers);
     cx_buffer_free(&visit->tail);
@@ -447,7 +448,7 @@ static bool read_headers(struct visit *visit, cx_err *err)
         if (strncasecmp(header, "Cookie: ", strlen("Cookie: ")) == 0)
             visit->cookie = header + strlen("Cookie: ");
         else
-            visit->header_list = cx_curl->slist_append(visit->header_list, header);
+            visit->header_list = curl_slist_append(visit->header_list, header);
     }
     return true;
 }
@@ -458,32 +459,30 @@ static bool visit_open(struct visit *visit, const char *url, cx_err *err)
     const long checks_certificate = !json_is_true(json_object_get(visit->probe->check, "insecure"));
     CURL *handle;
 
-    if (!cx_curl_load(err))
-        return false;
     if (!place_read(url, &visit->first) || !place_read(url, &visit->place))
         return cx_fail(err, CX_USAGE, "this is no URL of http or https");
-    handle = visit->handle = cx_curl->easy_init();
+    handle = visit->handle = curl_easy_init();
     if (handle == NULL)
         return cx_fail(err, CX_INTERNAL, "no memory for a transfer");
-    cx_curl->easy_setopt(handle, CURLOPT_USERAGENT, agent);
-    cx_curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, visit->detail);
-    cx_curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
-    cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, visit);
-    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
-    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETDATA, visit);
-    cx_curl->easy_setopt(handle, CURLOPT_RESOLVER_START_FUNCTION, refuses_to_resolve);
-    cx_curl->easy_setopt(handle, CURLOPT_RESOLVER_START_DATA, visit);
-    cx_curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
-    cx_curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    cx_curl->easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, checks_certificate);
-    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 2 * checks_certificate);
-    cx_curl->easy_setopt(handle, CURLOPT_CERTINFO, 1L);
-    cx_curl->easy_setopt(handle, CURLOPT_COOKIEFILE, ""); /* keeps cookies, in memory */
-    cx_curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
-    cx_curl->easy_setopt(handle, CURLOPT_QUICK_EXIT, 1L); /* never waits for the resolver */
+    curl_easy_setopt(handle, CURLOPT_USERAGENT, agent);
+    curl_easy_setopt(handle, CURLOPT_ERRORBUFFER, visit->detail);
+    curl_easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
+    curl_easy_setopt(handle, CURLOPT_WRITEDATA, visit);
+    curl_easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+    curl_easy_setopt(handle, CURLOPT_OPENSOCKETDATA, visit);
+    curl_easy_setopt(handle, CURLOPT_RESOLVER_START_FUNCTION, refuses_to_resolve);
+    curl_easy_setopt(handle, CURLOPT_RESOLVER_START_DATA, visit);
+    curl_easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    curl_easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, checks_certificate);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 2 * checks_certificate);
+    curl_easy_setopt(handle, CURLOPT_CERTINFO, 1L);
+    curl_easy_setopt(handle, CURLOPT_COOKIEFILE, ""); /* keeps cookies, in memory */
+    curl_easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(handle, CURLOPT_QUICK_EXIT, 1L); /* never waits for the resolver */
     if (visit->text != NULL)
-        cx_curl->easy_setopt(handle, CURLOPT_ACCEPT_ENCODING, ""); /* all that it can unpack */
+        curl_easy_setopt(handle, CURLOPT_ACCEPT_ENCODING, ""); /* all that it can unpack */
     return read_headers(visit, err);
 }
 
@@ -507,7 +506,7 @@ static char *visit_again(struct visit *visit, struct probe *probe, long family, 
     visit->has_enough = visit->is_late = false;
     cx_buffer_free(&visit->tail);
     place_read(url, &visit->place);
-    cx_curl->easy_setopt(visit->handle, CURLOPT_COOKIELIST, "ALL"); /* forgets them */
+    curl_easy_setopt(visit->handle, CURLOPT_COOKIELIST, "ALL"); /* forgets them */
     follow(visit, url);
     return visit->first_address[0] != '\0' ? cx_strdup(visit->first_address) : NULL;
 }

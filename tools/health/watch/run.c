@@ -1,6 +1,5 @@
 /* watch: watch the cluster in the foreground, and tell people when something is wrong. */
 #include "health/commands/commands.h"
-#include "http/curl.h"
 #include "watch.h"
 
 static const cx_option options[] = {
@@ -32,9 +31,7 @@ static bool run_watch(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     bool ended = false;
 
-    /* A missing libcurl is found now, not when somebody must be paged. */
-    if (!cx_curl_load(err) || !watch_open(run, option, &watch, err) ||
-        !watch_run(watch, &ended, err))
+    if (!watch_open(run, option, &watch, err) || !watch_run(watch, &ended, err))
         return false;
     if (!option->once || ended)
         return true;

@@ -1,19 +1,33 @@
-/* The transport for the world outside the cluster (S3, webhooks): libcurl on
- * the event loop. */
+/* The transfers of the HTTP client: libcurl on the event loop.
+ *
+ * Security rule: a request's tls_hook alone decides which member of the cluster is trusted. So a kept connection is used again only
+ * for the same address and the same tls_identity. */
 #include <assert.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <strings.h>
 
+#include <curl/curl.h>
 #include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <openssl/x509_vfy.h>
 
 #include "http/client_private.h"
-#include "http/curl.h"
 #include "loop/timer.h"
 
-enum { STALL_BYTES = 1024 }; /* a transfer that moves less in a second is stalling */
+enum {
+    STALL_BYTES = 1024, /* a transfer that moves less in a second is stalling */
+    /* Longer than the 10 s between a watcher's rounds, shorter than the 15 s that a server waits. */
+    KEPT_IDLE_SECONDS = 12,
+    /* After this time a new handshake checks the peer's certificate, which may have expired. */
+    KEPT_SECONDS = 60,
+    /* A host that vanishes does not close its connections. So a kept connection ends when TCP
+     * gets no acknowledgement for this time. */
+    KEPT_UNCONFIRMED_MS = 3000,
+};
 
-struct cx_http_web {
+struct cx_http_curl {
     struct event_base *loop;
     CURLM *multi;
     struct event *timer; /* libcurl's */
@@ -28,6 +42,7 @@ struct transfer {
     const char *too_large; /* "body" or "header" of the answer; NULL: within the limits */
     bool is_cut;           /* the body was too long, and answer_cut allows that */
     curl_off_t sent_bytes; /* that `moved` has heard of */
+    cx_err refusal;        /* of the TLS hook */
     char detail[CURL_ERROR_SIZE];
 };
 
@@ -38,7 +53,7 @@ static void reserve_body(const struct transfer *transfer)
 {
     curl_off_t size = 0;
 
-    cx_curl->easy_getinfo(transfer->handle, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
+    curl_easy_getinfo(transfer->handle, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
     if (size > 0 && (uint64_t)size <= transfer->request->answer_max)
         cx_buffer_reserve_raw(&transfer->answer->body, (size_t)size);
 }
@@ -105,14 +120,14 @@ static void set_headers(struct transfer *transfer)
     const cx_http_request *request = transfer->request;
 
     for (const char *const *each = request->headers; each && *each; each++)
-        transfer->headers = cx_curl->slist_append(transfer->headers, *each);
+        transfer->headers = curl_slist_append(transfer->headers, *each);
     /* A header without a value stops libcurl from adding its own. Not for S3: libcurl would still sign that header. */
     if (!request->aws) {
-        transfer->headers = cx_curl->slist_append(transfer->headers, "Expect:");
+        transfer->headers = curl_slist_append(transfer->headers, "Expect:");
         if (!has_header(request, "Content-Type"))
-            transfer->headers = cx_curl->slist_append(transfer->headers, "Content-Type:");
+            transfer->headers = curl_slist_append(transfer->headers, "Content-Type:");
     }
-    cx_curl->easy_setopt(transfer->handle, CURLOPT_HTTPHEADER, transfer->headers);
+    curl_easy_setopt(transfer->handle, CURLOPT_HTTPHEADER, transfer->headers);
 }
 
 static void set_method(struct transfer *transfer)
@@ -121,31 +136,77 @@ static void set_method(struct transfer *transfer)
     const char *method = transfer->call->method;
 
     if (strcmp(method, "HEAD") == 0) {
-        cx_curl->easy_setopt(transfer->handle, CURLOPT_NOBODY, 1L);
+        curl_easy_setopt(transfer->handle, CURLOPT_NOBODY, 1L);
         /* No size limit: Content-Length is that of the body which GET would return. */
-        cx_curl->easy_setopt(transfer->handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)0);
+        curl_easy_setopt(transfer->handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)0);
         return;
     }
     if (transfer->call->has_body) {
-        cx_curl->easy_setopt(transfer->handle, CURLOPT_POSTFIELDSIZE_LARGE,
-                             (curl_off_t)request->body.size);
-        cx_curl->easy_setopt(transfer->handle, CURLOPT_POSTFIELDS,
-                             request->body.data ? (const char *)request->body.data : "");
+        curl_easy_setopt(transfer->handle, CURLOPT_POSTFIELDSIZE_LARGE,
+                         (curl_off_t)request->body.size);
+        curl_easy_setopt(transfer->handle, CURLOPT_POSTFIELDS,
+                         request->body.data ? (const char *)request->body.data : "");
     }
-    cx_curl->easy_setopt(transfer->handle, CURLOPT_CUSTOMREQUEST, method);
+    curl_easy_setopt(transfer->handle, CURLOPT_CUSTOMREQUEST, method);
 }
 
 static void set_web_trust(struct transfer *transfer)
 {
     CURL *handle = transfer->handle;
 
-    cx_curl->easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 1L);
-    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 2L);
+    curl_easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 1L);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 2L);
     if (transfer->request->ca_file) {
-        cx_curl->easy_setopt(handle, CURLOPT_CAINFO, transfer->request->ca_file);
-        cx_curl->easy_setopt(handle, CURLOPT_CAPATH, NULL);
+        curl_easy_setopt(handle, CURLOPT_CAINFO, transfer->request->ca_file);
+        curl_easy_setopt(handle, CURLOPT_CAPATH, NULL);
     }
+}
+
+static CURLcode prepare_tls(CURL *handle, void *context, void *arg)
+{
+    struct transfer *transfer = arg;
+    cx_err refusal = {0}; /* a hook may write an error and still succeed */
+
+    (void)handle;
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    if (transfer->request->tls_hook(context, transfer->request->tls_arg, &refusal))
+        return CURLE_OK;
+    transfer->refusal = refusal;
+    return CURLE_ABORTED_BY_CALLBACK;
+}
+
+static int limit_silence(void *arg, curl_socket_t fd, curlsocktype purpose)
+{
+    (void)arg, (void)purpose;
+    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){KEPT_UNCONFIRMED_MS}, sizeof(int));
+    return CURL_SOCKOPT_OK;
+}
+
+/* libcurl's own checks are off, so it loads no authority: prepare_tls turns OpenSSL's on, with those of the hook alone. */
+static void set_member_trust(struct transfer *transfer)
+{
+    const char *identity = transfer->request->tls_identity;
+    CURL *handle = transfer->handle;
+
+    curl_easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 0L);
+    curl_easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 0L);
+    curl_easy_setopt(handle, CURLOPT_SSL_SESSIONID_CACHE,
+                     0L); /* a resumed session would skip the hook's check */
+    curl_easy_setopt(handle, CURLOPT_SSL_CTX_FUNCTION, prepare_tls);
+    curl_easy_setopt(handle, CURLOPT_SSL_CTX_DATA, transfer);
+    curl_easy_setopt(handle, CURLOPT_CAINFO, NULL);
+    /* libcurl shares a connection only among requests with the same path here, and reads nothing from it. */
+    curl_easy_setopt(handle, CURLOPT_CAPATH, identity);
+    curl_easy_setopt(handle, CURLOPT_FRESH_CONNECT, (long)(identity == NULL));
+    curl_easy_setopt(handle, CURLOPT_FORBID_REUSE, (long)(identity == NULL));
+    curl_easy_setopt(handle, CURLOPT_MAXAGE_CONN, (long)KEPT_IDLE_SECONDS);
+    curl_easy_setopt(handle, CURLOPT_MAXLIFETIME_CONN, (long)KEPT_SECONDS);
+    curl_easy_setopt(handle, CURLOPT_PATH_AS_IS,
+                     1L); /* an id ".." must not lead to another route */
+    if (identity != NULL)
+        curl_easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, limit_silence);
 }
 
 static void set_limits(struct transfer *transfer)
@@ -153,27 +214,28 @@ static void set_limits(struct transfer *transfer)
     const cx_http_request *request = transfer->request;
     CURL *handle = transfer->handle;
 
-    cx_curl->easy_setopt(handle, CURLOPT_TIMEOUT_MS, (long)transfer->call->timeout_ms);
-    cx_curl->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS,
-                         (long)transfer->call->connect_timeout_ms);
+    curl_easy_setopt(handle, CURLOPT_TIMEOUT_MS, (long)transfer->call->timeout_ms);
+    curl_easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS, (long)transfer->call->connect_timeout_ms);
     /* For libcurl 0 means no limit. on_body enforces the limit in any case. */
     if (request->answer_max > 0 && !request->answer_cut)
-        cx_curl->easy_setopt(handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)request->answer_max);
+        curl_easy_setopt(handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)request->answer_max);
     if (request->stall_seconds > 0) {
-        cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, (long)STALL_BYTES);
-        cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)request->stall_seconds);
+        curl_easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, (long)STALL_BYTES);
+        curl_easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)request->stall_seconds);
     }
     if (request->moved) {
-        cx_curl->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress);
-        cx_curl->easy_setopt(handle, CURLOPT_XFERINFODATA, transfer);
-        cx_curl->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
+        curl_easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress);
+        curl_easy_setopt(handle, CURLOPT_XFERINFODATA, transfer);
+        curl_easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
     }
-    cx_curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
-    cx_curl->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L);
-    cx_curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
-    cx_curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    curl_easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(handle, CURLOPT_QUICK_EXIT,
+                     1L); /* or the loop would wait for a slow resolver */
+    curl_easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L);
+    curl_easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     if (!request->verify_by_name)
-        cx_curl->easy_setopt(handle, CURLOPT_PROXY, ""); /* reached directly */
+        curl_easy_setopt(handle, CURLOPT_PROXY, ""); /* reached directly */
 }
 
 /* Whether a part of the path is "." or ".." (RFC 3986, 3.3). */
@@ -191,12 +253,12 @@ static void set_signature(CURL *handle, const char *url, const cx_http_aws *aws)
 
     /* A key with ".." must not lead to another object. Only such keys get the option, because
      * the libcurl of Debian 13 refuses to sign with it. */
-    cx_curl->easy_setopt(handle, CURLOPT_PATH_AS_IS, (long)has_dot_segment(url));
-    cx_curl->easy_setopt(handle, CURLOPT_AWS_SIGV4, provider);
+    curl_easy_setopt(handle, CURLOPT_PATH_AS_IS, (long)has_dot_segment(url));
+    curl_easy_setopt(handle, CURLOPT_AWS_SIGV4, provider);
     /* Its header Expect can't be removed, but a round trip need not be spent on it. */
-    cx_curl->easy_setopt(handle, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
-    cx_curl->easy_setopt(handle, CURLOPT_USERNAME, aws->access_key);
-    cx_curl->easy_setopt(handle, CURLOPT_PASSWORD, aws->secret_key);
+    curl_easy_setopt(handle, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
+    curl_easy_setopt(handle, CURLOPT_USERNAME, aws->access_key);
+    curl_easy_setopt(handle, CURLOPT_PASSWORD, aws->secret_key);
 }
 
 /* ---- the answer */
@@ -206,12 +268,11 @@ static bool was_connected(const struct transfer *transfer)
     curl_off_t connected_us = 0;
     long connections = 0;
 
-    cx_curl->easy_getinfo(transfer->handle,
-                          transfer->call->is_https ? CURLINFO_APPCONNECT_TIME_T
-                                                   : CURLINFO_CONNECT_TIME_T,
-                          &connected_us);
-    cx_curl->easy_getinfo(transfer->handle, CURLINFO_NUM_CONNECTS,
-                          &connections); /* 0: a kept one */
+    curl_easy_getinfo(transfer->handle,
+                      transfer->call->is_https ? CURLINFO_APPCONNECT_TIME_T
+                                               : CURLINFO_CONNECT_TIME_T,
+                      &connected_us);
+    curl_easy_getinfo(transfer->handle, CURLINFO_NUM_CONNECTS, &connections); /* 0: a kept one */
     return connected_us > 0 || connections == 0;
 }
 
@@ -219,17 +280,21 @@ static bool fail_transfer(const struct transfer *transfer, CURLcode result)
 {
     cx_http_call *call = transfer->call;
     cx_err *err = &transfer->answer->error;
-    const char *detail = transfer->detail[0] ? transfer->detail : cx_curl->easy_strerror(result);
+    const char *detail = transfer->detail[0] ? transfer->detail : curl_easy_strerror(result);
     const char *reason = NULL;
     long number = 0;
 
+    if (transfer->refusal.code != CX_OK) {
+        *err = transfer->refusal;
+        return false;
+    }
     if (transfer->too_large)
         return cx_http_fail_too_large(call, transfer->too_large);
     switch (result) {
     case CURLE_FILESIZE_EXCEEDED: return cx_http_fail_too_large(call, "body");
     case CURLE_OPERATION_TIMEDOUT: return cx_http_fail_timeout(call, was_connected(transfer));
     case CURLE_COULDNT_CONNECT:
-        cx_curl->easy_getinfo(transfer->handle, CURLINFO_OS_ERRNO, &number);
+        curl_easy_getinfo(transfer->handle, CURLINFO_OS_ERRNO, &number);
         /* When libcurl names another host, that is the proxy. */
         reason =
             number != 0 && strstr(detail, call->host) != NULL ? strerrordesc_np((int)number) : NULL;
@@ -250,7 +315,7 @@ static bool fail_transfer(const struct transfer *transfer, CURLcode result)
     case CURLE_OUT_OF_MEMORY: /* also a header line above libcurl's own bound of 100 KB */
         return cx_http_fail_too_large(call, "header");
     case CURLE_PEER_FAILED_VERIFICATION:
-        cx_curl->easy_getinfo(transfer->handle, CURLINFO_SSL_VERIFYRESULT, &number);
+        curl_easy_getinfo(transfer->handle, CURLINFO_SSL_VERIFYRESULT, &number);
         return cx_http_fail_certificate(call, number, detail);
     default: return cx_http_fail_connection(call, result == CURLE_SSL_CONNECT_ERROR, detail);
     }
@@ -261,43 +326,43 @@ static void fill_answer(const struct transfer *transfer, CURLcode result)
     cx_http_answer *answer = transfer->answer;
     long status = 0, sent = 0;
 
-    cx_curl->easy_getinfo(transfer->handle, CURLINFO_REQUEST_SIZE, &sent);
+    curl_easy_getinfo(transfer->handle, CURLINFO_REQUEST_SIZE, &sent);
     answer->sent = sent > 0;
     if (!transfer->is_cut && result != CURLE_OK) {
         fail_transfer(transfer, result);
         ERR_clear_error(); /* or the next user of OpenSSL in this thread would see our errors */
         return;
     }
-    cx_curl->easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &status);
     answer->status = (int)status;
 }
 
-static void free_transfer(cx_http_web *web, struct transfer *transfer)
+static void free_transfer(cx_http_curl *curl, struct transfer *transfer)
 {
     transfer->call->transfer = NULL;
-    cx_curl->multi_remove_handle(web->multi, transfer->handle);
-    cx_curl->easy_cleanup(transfer->handle);
-    cx_curl->slist_free_all(transfer->headers);
+    curl_multi_remove_handle(curl->multi, transfer->handle);
+    curl_easy_cleanup(transfer->handle);
+    curl_slist_free_all(transfer->headers);
     cx_free(&transfer);
 }
 
 /* ---- the loop */
 
 /* Lets libcurl work on a socket, or on its timers, and ends the transfers that it has finished. */
-static void run_transfers(cx_http_web *web, curl_socket_t fd, int action)
+static void run_transfers(cx_http_curl *curl, curl_socket_t fd, int action)
 {
     CURLMsg *message;
     int count;
 
-    cx_curl->multi_socket_action(web->multi, fd, action, &count);
-    while ((message = cx_curl->multi_info_read(web->multi, &count)) != NULL) {
+    curl_multi_socket_action(curl->multi, fd, action, &count);
+    while ((message = curl_multi_info_read(curl->multi, &count)) != NULL) {
         cx_http_call *call = NULL;
 
         if (message->msg != CURLMSG_DONE)
             continue;
-        cx_curl->easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)&call);
+        curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)&call);
         fill_answer(call->transfer, message->data.result);
-        free_transfer(web, call->transfer);
+        free_transfer(curl, call->transfer);
         call->ended(call);
     }
 }
@@ -317,13 +382,13 @@ static void on_ready(evutil_socket_t fd, short what, void *arg)
 
 static int set_timer(CURLM *multi, long wait_ms, void *arg)
 {
-    cx_http_web *web = arg;
+    cx_http_curl *curl = arg;
 
     (void)multi;
     if (wait_ms < 0)
-        event_del(web->timer);
+        event_del(curl->timer);
     else
-        cx_timer_set(web->timer, wait_ms);
+        cx_timer_set(curl->timer, wait_ms);
     return 0;
 }
 
@@ -331,7 +396,7 @@ static int set_timer(CURLM *multi, long wait_ms, void *arg)
  * socket, which libcurl keeps for us. */
 static int watch_socket(CURL *handle, curl_socket_t fd, int what, void *arg, void *watched)
 {
-    cx_http_web *web = arg;
+    cx_http_curl *curl = arg;
     struct event *event = watched;
     short events = EV_PERSIST;
 
@@ -342,47 +407,43 @@ static int watch_socket(CURL *handle, curl_socket_t fd, int what, void *arg, voi
     if (what != CURL_POLL_REMOVE) {
         events |= (what & CURL_POLL_IN) ? EV_READ : 0;
         events |= (what & CURL_POLL_OUT) ? EV_WRITE : 0;
-        event = event_new(web->loop, fd, events, on_ready, web);
+        event = event_new(curl->loop, fd, events, on_ready, curl);
         event_add(event, NULL);
     }
-    cx_curl->multi_assign(web->multi, fd, event);
+    curl_multi_assign(curl->multi, fd, event);
     return 0;
 }
 
-bool cx_http_web_open(struct event_base *loop, size_t kept_max, cx_http_web **web, cx_err *err)
+cx_http_curl *cx_http_curl_open(struct event_base *loop, size_t kept_max)
 {
-    if (!cx_curl_load(err))
-        return false;
+    cx_http_curl *curl = cx_alloc(1, sizeof(*curl));
 
-    cx_http_web *new_web = cx_alloc(1, sizeof(*new_web));
-
-    *new_web = (cx_http_web){.loop = loop,
-                             .multi = cx_curl->multi_init(),
-                             .timer = evtimer_new(loop, on_timer, new_web)};
-    assert(new_web->multi && new_web->timer);
+    curl_global_init(CURL_GLOBAL_DEFAULT);
+    *curl = (cx_http_curl){
+        .loop = loop, .multi = curl_multi_init(), .timer = evtimer_new(loop, on_timer, curl)};
+    assert(curl->multi && curl->timer);
     /* Else libcurl keeps four connections for each request that happens to be under way. */
-    cx_curl->multi_setopt(new_web->multi, CURLMOPT_MAXCONNECTS, (long)kept_max);
-    cx_curl->multi_setopt(new_web->multi, CURLMOPT_SOCKETFUNCTION, watch_socket);
-    cx_curl->multi_setopt(new_web->multi, CURLMOPT_SOCKETDATA, new_web);
-    cx_curl->multi_setopt(new_web->multi, CURLMOPT_TIMERFUNCTION, set_timer);
-    cx_curl->multi_setopt(new_web->multi, CURLMOPT_TIMERDATA, new_web);
-    *web = new_web;
-    return true;
+    curl_multi_setopt(curl->multi, CURLMOPT_MAXCONNECTS, (long)kept_max);
+    curl_multi_setopt(curl->multi, CURLMOPT_SOCKETFUNCTION, watch_socket);
+    curl_multi_setopt(curl->multi, CURLMOPT_SOCKETDATA, curl);
+    curl_multi_setopt(curl->multi, CURLMOPT_TIMERFUNCTION, set_timer);
+    curl_multi_setopt(curl->multi, CURLMOPT_TIMERDATA, curl);
+    return curl;
 }
 
-void cx_http_web_close(cx_http_web **owner)
+void cx_http_curl_close(cx_http_curl **owner)
 {
     if (*owner == NULL)
         return;
-    cx_curl->multi_cleanup((*owner)->multi);
+    curl_multi_cleanup((*owner)->multi);
     event_free((*owner)->timer);
     cx_free(owner);
 }
 
-bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err)
+bool cx_http_curl_start(cx_http_curl *curl, cx_http_call *call, cx_err *err)
 {
     const cx_http_request *request = call->request;
-    CURL *handle = cx_curl->easy_init();
+    CURL *handle = curl_easy_init();
 
     if (handle == NULL)
         return cx_fail(err, CX_INTERNAL, "%s: no memory for a transfer", call->host_port);
@@ -392,14 +453,14 @@ bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err)
     *transfer = (struct transfer){
         .call = call, .request = request, .answer = call->answer, .handle = handle};
     call->transfer = transfer;
-    cx_curl->easy_setopt(handle, CURLOPT_PRIVATE, call);
-    cx_curl->easy_setopt(handle, CURLOPT_URL, request->url);
-    cx_curl->easy_setopt(handle, CURLOPT_USERAGENT, CX_HTTP_USER_AGENT);
-    cx_curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, transfer->detail);
-    cx_curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
-    cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, transfer);
-    cx_curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header);
-    cx_curl->easy_setopt(handle, CURLOPT_HEADERDATA, transfer);
+    curl_easy_setopt(handle, CURLOPT_PRIVATE, call);
+    curl_easy_setopt(handle, CURLOPT_URL, request->url);
+    curl_easy_setopt(handle, CURLOPT_USERAGENT, CX_HTTP_USER_AGENT);
+    curl_easy_setopt(handle, CURLOPT_ERRORBUFFER, transfer->detail);
+    curl_easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
+    curl_easy_setopt(handle, CURLOPT_WRITEDATA, transfer);
+    curl_easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header);
+    curl_easy_setopt(handle, CURLOPT_HEADERDATA, transfer);
     set_limits(transfer);
     set_method(transfer);
     set_headers(transfer);
@@ -407,11 +468,13 @@ bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err)
         set_signature(handle, request->url, request->aws);
     if (request->verify_by_name)
         set_web_trust(transfer);
-    cx_curl->multi_add_handle(web->multi, handle);
+    else if (call->is_https)
+        set_member_trust(transfer);
+    curl_multi_add_handle(curl->multi, handle);
     return true;
 }
 
-void cx_http_web_abort(cx_http_web *web, cx_http_call *call)
+void cx_http_curl_abort(cx_http_curl *curl, cx_http_call *call)
 {
-    free_transfer(web, call->transfer);
+    free_transfer(curl, call->transfer);
 }
