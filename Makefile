@@ -348,7 +348,7 @@ install: all manual
 	rm -rf $(DESTDIR)$(SHARE)
 	install -d $(DESTDIR)$(SHARE)
 	cp -R $(FOLDERS:%=share/%) $(wildcard runbooks) $(DESTDIR)$(SHARE)
-	cp -R libexec $(DESTDIR)$(SHARE)/scripts
+	cp -RL libexec $(DESTDIR)$(SHARE)/scripts
 	@# Where a copy of a script looks for caxton when PATH has none, as under cron.
 	find $(DESTDIR)$(SHARE)/scripts $(DESTDIR)$(SHARE)/runbooks -type f \
 	  -exec sed -i 's,PATH=$$PATH:/usr/local/bin ,PATH=$$PATH:$(PREFIX)/bin ,' {} +

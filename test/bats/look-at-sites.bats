@@ -24,7 +24,7 @@ server.serve_forever()'
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
-    cp -r "$CX_ROOT/libexec" .
+    cp -rL "$CX_ROOT/libexec" .
     ln -s "$CX_ROOT/share" .
     mkdir -p bin policies services data-settings/current/policies
     touch served listening

@@ -82,7 +82,7 @@ in_move() {
             : >"$scratch/missing"
 END
     } 3<&0 >script
-    cp -r "$CX_ROOT/libexec" . && mv script libexec/inside
+    cp -rL "$CX_ROOT/libexec" . && mv script libexec/inside
     lib=$PWD/libexec/lib bash libexec/inside "$@"
 }
 

@@ -7,7 +7,7 @@ load common
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
-    cp -r "$CX_ROOT/libexec" .
+    cp -rL "$CX_ROOT/libexec" .
 }
 
 # inside COMMAND <SCRIPT: the script has the functions of the copy of `recover` or `move`.

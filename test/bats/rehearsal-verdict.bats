@@ -8,7 +8,7 @@ load common
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
     printf '%s\n' "cluster: shop" "node_id: shop" "data_dir: $PWD/data" >config.yaml
-    cp -r "$CX_ROOT/libexec" .
+    cp -rL "$CX_ROOT/libexec" .
     record=data-services/rehearsal.json
 }
 

@@ -29,7 +29,7 @@ server.serve_forever()'
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
-    cp -r "$CX_ROOT/libexec" .
+    cp -rL "$CX_ROOT/libexec" .
     shared=$(mktemp -d) # curl runs as nobody
     chmod 755 "$shared"
     unset SSL_CERT_FILE # curl refuses the empty one of common.bash, which it inherits unless root starts it

@@ -18,7 +18,7 @@ enum {
 #define PATHS(...)
 #define OWN_UNITS(names) "|" names
 static const char unwatched[] = "@(user@*|*getty?(@*)|e2scrub_reap|dmesg"
-#include "../../../libexec/lib/recover/machine.def"
+#include "../../../share/machine.def"
                                 ").@(service|timer)";
 
 static bool matches(const char *text, const char *pattern)

@@ -28,7 +28,7 @@ static const char *const dropped[] = PATTERNS(
 #define OWN_UNITS(names)
 #define PATHS(...) __VA_ARGS__,
 static const char *const of_machine[] = {
-#include "../../../libexec/lib/recover/machine.def"
+#include "../../../share/machine.def"
     NULL};
 #undef OWN_UNITS
 #undef PATHS
@@ -37,7 +37,7 @@ static const char *const of_machine[] = {
 #define OWN_UNITS(names) "etc/systemd/system/?(*.wants/)@(" names ").@(service|timer|socket|path)",
 #define PATHS(...)
 static const char *const own_units[] = {
-#include "../../../libexec/lib/recover/machine.def"
+#include "../../../share/machine.def"
     NULL};
 
 /* What a program owns is made by that program. */
