@@ -218,6 +218,8 @@ has_beats() {
 @test "silence, unsilence: the same words renew one silence, and end it" {
     local first
     first=$(cx-health silence node_down node-2 --for 1h --reason work)
+    is_renewed() { cx-health silence node_down node-2 --for 1h --reason work | jq -e ".ends_at > $first.ends_at"; }
+    wait_until 10 is_renewed # its times are whole seconds
     run -0 cx-health silence node_down node-2 --for 1h --reason work
     assert_json "[.changed, .id == $first.id, .ends_at > $first.ends_at]" '[false,true,true]'
     run -0 cx-health silence node_down node-2 --for 1m --reason work
