@@ -339,7 +339,7 @@ SHARE       := $(PREFIX)/share/cx
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
 UNITS_DIR   ?= $(PREFIX)/lib/systemd/system
 UNIT_FILES  := $(wildcard share/systemd/*.service share/systemd/*.socket share/systemd/*.timer)
-FOLDERS     := $(filter-out man systemd debian logrotate,$(notdir $(wildcard share/*)))
+FOLDERS     := $(filter-out machine.def man systemd debian logrotate,$(notdir $(wildcard share/*)))
 
 install: all manual
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/share/man/man1 $(DESTDIR)$(PREFIX)/share/man/man7 \

@@ -61,7 +61,7 @@ teardown() {
 @test "each command that a runbook can advise works on a real cluster, and a stale one is found" {
     local scripts
     mapfile -t scripts < <(find "$CX_ROOT/runbooks" -type f ! -name '*.md')
-    run "$CX_ROOT/test/advice.py" "$BATS_FILE_TMPDIR/advice" "${scripts[@]}" "$CX_ROOT"/libexec/lib/runbook*.bash
+    run "$CX_ROOT/test/advice.py" "$BATS_FILE_TMPDIR/advice" "${scripts[@]}" "$CX_ROOT"/libexec/lib/runbook{*,/{looks,steps,variables}}.bash
     assert_success
     ((${output%% *} > 25))
 
