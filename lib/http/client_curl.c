@@ -3,6 +3,7 @@
  * Security rule: a request's tls_hook alone decides which member of the cluster is trusted. So a kept connection is used again only
  * for the same address and the same tls_identity. */
 #include <assert.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
@@ -43,6 +44,7 @@ struct transfer {
     bool is_cut;           /* the body was too long, and answer_cut allows that */
     curl_off_t sent_bytes; /* that `moved` has heard of */
     cx_err refusal;        /* of the TLS hook */
+    SSL_CTX *context;      /* of the connection that this transfer has opened; a reference */
     char detail[CURL_ERROR_SIZE];
 };
 
@@ -163,12 +165,23 @@ static void set_web_trust(struct transfer *transfer)
     }
 }
 
+/* The hook's callback may point into tls_arg, which ends with the request. libcurl also keeps a connection that never got an answer. */
+static void release_context(struct transfer *transfer)
+{
+    if (transfer->context != NULL)
+        SSL_CTX_set_info_callback(transfer->context, NULL);
+    SSL_CTX_free(CX_TAKE(transfer->context));
+}
+
 static CURLcode prepare_tls(CURL *handle, void *context, void *arg)
 {
     struct transfer *transfer = arg;
     cx_err refusal = {0}; /* a hook may write an error and still succeed */
 
     (void)handle;
+    release_context(transfer);
+    SSL_CTX_up_ref(context);
+    transfer->context = context;
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
     if (transfer->request->tls_hook(context, transfer->request->tls_arg, &refusal))
         return CURLE_OK;
@@ -176,10 +189,14 @@ static CURLcode prepare_tls(CURL *handle, void *context, void *arg)
     return CURLE_ABORTED_BY_CALLBACK;
 }
 
-static int limit_silence(void *arg, curl_socket_t fd, curlsocktype purpose)
+static int prepare_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
 {
-    (void)arg, (void)purpose;
-    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){KEPT_UNCONFIRMED_MS}, sizeof(int));
+    const struct transfer *transfer = arg;
+
+    (void)purpose;
+    fcntl(fd, F_SETFD, FD_CLOEXEC); /* or the command of a job would inherit it */
+    if (transfer->request->tls_identity != NULL)
+        setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){KEPT_UNCONFIRMED_MS}, sizeof(int));
     return CURL_SOCKOPT_OK;
 }
 
@@ -205,8 +222,6 @@ static void set_member_trust(struct transfer *transfer)
     curl_easy_setopt(handle, CURLOPT_MAXLIFETIME_CONN, (long)KEPT_SECONDS);
     curl_easy_setopt(handle, CURLOPT_PATH_AS_IS,
                      1L); /* an id ".." must not lead to another route */
-    if (identity != NULL)
-        curl_easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, limit_silence);
 }
 
 static void set_limits(struct transfer *transfer)
@@ -343,6 +358,7 @@ static void free_transfer(cx_http_curl *curl, struct transfer *transfer)
     curl_multi_remove_handle(curl->multi, transfer->handle);
     curl_easy_cleanup(transfer->handle);
     curl_slist_free_all(transfer->headers);
+    release_context(transfer);
     cx_free(&transfer);
 }
 
@@ -461,6 +477,8 @@ bool cx_http_curl_start(cx_http_curl *curl, cx_http_call *call, cx_err *err)
     curl_easy_setopt(handle, CURLOPT_WRITEDATA, transfer);
     curl_easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header);
     curl_easy_setopt(handle, CURLOPT_HEADERDATA, transfer);
+    curl_easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, prepare_socket);
+    curl_easy_setopt(handle, CURLOPT_SOCKOPTDATA, transfer);
     set_limits(transfer);
     set_method(transfer);
     set_headers(transfer);
