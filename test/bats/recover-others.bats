@@ -126,7 +126,7 @@ END
         '{"lost": "host", "living": [{"node_id": "node-1", "api_addr": "192.0.2.8:8080"}, {"node_id": "node-2"}], "others": ["node-4"]}' <<'END'
         export CX_REMOTE=$PWD/remote
         echo '{"members": {"node-1": "192.0.2.1:8080"}}' >"$scratch/host.json"
-        mkdir own-lib && cp -r "$lib"/{find-address,address.awk,recover} own-lib && lib=$PWD/own-lib
+        mkdir own-lib && cp -rL "$lib"/{find-address,address.awk,recover,rebuild} own-lib && lib=$PWD/own-lib
         sed -i 's,^((${#roots\[@\]})) || roots=.*,roots=(/etc),' own-lib/find-address # not all of this machine
 END
 
