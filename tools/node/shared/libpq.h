@@ -1,7 +1,6 @@
 /* libpq, loaded when a node has a shared store.
  *
- * libpq brings twenty other libraries, for Kerberos and LDAP. Linked, they would slow each start of cx-node down,
- * and take memory from nodes that never use them. */
+ * Linked, it would have to be installed on every host. And a restore takes a process that has it for a client of PostgreSQL. */
 #pragma once
 
 #include <postgresql/libpq-fe.h>
