@@ -18,7 +18,8 @@ struct apply_options {
 
 static const cx_option options[] = {
     {"parent", CX_TEXT(struct apply_options, parent), "VERSION", NULL,
-     "refuse unless this is the newest version: its number or id, 0 for none"},
+     "replace this version, whatever that undoes, and refuse unless it is the newest: its number "
+     "or id, 0 for none"},
     {"message", CX_TEXT(struct apply_options, message), "TEXT", NULL, "why, for the history"},
     {"allow-empty", CX_FLAG(struct apply_options, allow_empty), NULL, NULL,
      "accept a directory without files, which removes all settings"},

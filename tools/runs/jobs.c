@@ -93,7 +93,7 @@ const cx_command runs_jobs = {
     .arguments = "[NAME|-]",
     .arguments_max = 1,
     .ids = {.kind = "job or service"},
-    .summary = "list the jobs of all hosts, with their next times",
+    .summary = "list the jobs of all living hosts, with their next times",
     .description =
         "NAME is that of a job or a service. A job that is paused or disabled has no next time.",
     .run = list_jobs,
