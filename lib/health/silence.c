@@ -55,20 +55,20 @@ static json_t *describe_result(json_t *silence, bool changed, bool dry_run)
 }
 
 /* Finds the silence that a new one repeats. An acknowledgement covers only what fires at its start, so it repeats none. */
-static json_t *find_equal(const json_t *in_force, const json_t *made)
+static json_t *find_equal(const json_t *in_force, const json_t *requested)
 {
     static const char *const keys[] = {"name", "subject", "reason", "owner", "kind", "until_over"};
     json_t *silence;
     size_t at;
 
-    if (json_is_true(json_object_get(made, "until_over")))
+    if (json_is_true(json_object_get(requested, "until_over")))
         return NULL;
     json_array_foreach (in_force, at, silence) {
         bool is_equal = true;
 
         for (size_t i = 0; i < CX_COUNT(keys); i++) {
             const json_t *old = json_object_get(silence, keys[i]);
-            const json_t *wanted = json_object_get(made, keys[i]);
+            const json_t *wanted = json_object_get(requested, keys[i]);
 
             is_equal &= old == wanted || json_equal(old, wanted);
         }
@@ -153,15 +153,15 @@ bool cx_health_silence_ended(cx_health_store *store, const char *id, const char 
 bool cx_health_silence_put(cx_health_store *store, const cx_health_silence_request *request,
                            bool dry_run, json_t **result, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *made = NULL;
+    CX_AUTO(cx_json_free) json_t *requested = NULL;
     CX_AUTO(cx_json_free) json_t *in_force = NULL;
 
-    if (!cx_health_silence_make(request, &made, err) ||
+    if (!cx_health_silence_make(request, &requested, err) ||
         (store != NULL && !cx_health_store_silences(store, false, cx_wall_ms(), &in_force, err)))
         return false;
 
-    json_t *silence = find_equal(in_force, made) ?: made;
-    bool changed = silence == made || renew_silence(silence, request->for_ms);
+    json_t *silence = find_equal(in_force, requested) ?: requested;
+    bool changed = silence == requested || renew_silence(silence, request->for_ms);
 
     if (!dry_run && !cx_health_store_put_silence(store, silence, NULL, err))
         return false;
