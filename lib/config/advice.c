@@ -59,7 +59,7 @@ bool cx_advise_configuration(cx_err *err, const char *path)
             cx_exists(own)
                 ? "this machine is no node: caxton on-node NODE -- COMMAND runs a command on a host"
                 : "this machine is no node: write cluster, api_addr and ca_url into "
-                  "~/.config/caxton/config.yaml, as /usr/share/doc/cx/doc/operators.md shows");
+                  "~/.config/caxton/config.yaml, as /usr/share/doc/cx/doc/first-cluster.md shows");
     return cx_hint(err,
                    "this host is not a node yet: %scaxton setup; or, to take the place of "
                    "another server, caxton move or caxton recover. "

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # `caxton service discover` with reports that the test writes, the links and agents of `cx-backup unsaved`, and the descriptions of
-# doc/applications.md. test/journeys/discover.bats has real servers.
+# doc/whole-host.md. test/journeys/discover.bats has real servers.
 
 load common
 

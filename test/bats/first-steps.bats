@@ -192,13 +192,14 @@ serial_of() {
     on gamma cx-node status --node beta
 }
 
-# blocks_of LANGUAGE: those of doc/operators.md, each with a line `%%` after it.
+# blocks_of LANGUAGE: those of doc/first-cluster.md from "Your certificate" on, each with a line `%%` after it.
 blocks_of() {
-    awk -v fence="\`\`\`$1" '$0 == "```" && inside {inside = 0; print "%%"} inside; $0 == fence {inside = 1}' "$CX_ROOT/doc/operators.md"
+    sed -n '/^## Your certificate/,$p' "$CX_ROOT/doc/first-cluster.md" |
+        awk -v fence="\`\`\`$1" '$0 == "```" && inside {inside = 0; print "%%"} inside; $0 == fence {inside = 1}'
 }
 
 # bats test_tags=night
-@test "doc/operators.md: every block runs as it stands" {
+@test "doc/first-cluster.md: every block about people and hosts runs as it stands" {
     need_hosts
     local block="" line count=0
     cluster_of node-1 node-2 node-3

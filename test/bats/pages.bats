@@ -7,16 +7,14 @@ load pages
 
 # Pages that are read on servers, and the test that runs their commands. The guides have a check of each block: guide-blocks.bats.
 declare -gA run_elsewhere=(
-    ["doc/reference/whole-host.md"]=test/journeys/server-defaults.bats
     ["README.md"]=test/journeys/readme.bats
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
     ["doc/reference/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats
-    ["doc/reference/firewall.md"]=test/journeys/ports.bats
+    ["doc/reference/access.md"]=test/journeys/ports.bats
     ["doc/reference/jobs.md"]=test/services/cron-line.bats
-    ["doc/reference/members.md"]=test/journeys/members.bats
     ["doc/reference/applications.md"]=test/journeys/wordpress.bats
     ["doc/reference/moves.md"]=test/journeys/move-worse.bats
     ["doc/reference/databases.md"]=test/journeys/databases.bats

@@ -27,7 +27,7 @@ is_shop_down() {
 
 @test "operators: a command runs on all hosts, and logs are merged across time zones" {
     local name
-    follow node-1 doc/operators.md "Look at all hosts at once" 1
+    follow node-1 doc/first-cluster.md "Look at all hosts at once" 1
     run -0 --separate-stderr as_user node-1 "echo hello | sudo caxton on-node --all --table -- cat"
     assert_output "$(printf 'node-%s: hello\n' 1 2 3)"
 

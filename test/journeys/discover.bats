@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/applications.md: `caxton service discover` and the warning about data in no backup, with real servers on two hosts.
+# doc/whole-host.md: `caxton service discover` and the warning about data in no backup, with real servers on two hosts.
 # bats file_tags=long
 
 load journey
@@ -54,8 +54,8 @@ warning_of_second_host() {
         tar -C /usr -c bin/busybox | docker import - box && install -D /etc/hostname /srv/box/data
         docker run --detach --network none --name box --volume /srv/box:/data box /bin/busybox sleep 600'
     wait_until 150 warning_of_second_host 'contains("volume cache") and contains("volume photos") and contains("/srv/box")'
-    follow node-1 doc/applications.md "Data in no backup"
-    follow node-1 doc/applications.md "Find what runs"
+    follow node-1 doc/whole-host.md "Data in no backup"
+    follow node-1 doc/whole-host.md "Find what runs"
     warning_of_second_host 'contains("no backup has") | not'
     run on node-2 cx-config services data-node-2 --json
     assert_json '.services[0].backup.paths | sort' '["/srv/box","/var/lib/docker/volumes/photos/_data"]'

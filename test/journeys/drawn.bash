@@ -120,7 +120,7 @@ change_parts_later() {
 # rehearse_old_server: only the real recovery shows whether its verdict is right.
 rehearse_old_server() {
     local start=$SECONDS
-    as_user node-1 "$(block doc/rehearsal.md "On the server itself") --yes" >"$seen/rehearsal.jsonl" 2>"$seen/rehearsal.log" </dev/null || true
+    as_user node-1 "$(block doc/disaster-recovery.md "On the server itself") --yes" >"$seen/rehearsal.jsonl" 2>"$seen/rehearsal.log" </dev/null || true
     echo "$((SECONDS - start))" >"$seen/rehearsal.seconds"
     tail -n 1 "$seen/rehearsal.jsonl" | jq 'del(.detail, .phase, .run_id, .status, .step, .time)' >"$seen/rehearsal.json"
 }

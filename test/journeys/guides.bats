@@ -129,9 +129,9 @@ setup_file() {
 
 @test "guides: applications" {
     on node-1 systemctl enable --quiet --now redis-server docker
-    follow node-1 doc/applications.md "Find what runs"
+    follow node-1 doc/whole-host.md "Find what runs"
     on node-1 docker volume create cache
-    follow node-1 doc/applications.md "Data in no backup"
+    follow node-1 doc/whole-host.md "Data in no backup"
     assert_nothing_undone
 }
 
@@ -170,7 +170,7 @@ setup_file() {
     new_machines node-8
     give_sources node-8
     hand_over node-8 recovery-kit.age passphrase
-    follow node-8 doc/rehearsal.md "The command" 1 "$passphrase_from_file"
+    follow node-8 doc/disaster-recovery.md "The command for a spare host" 1 "$passphrase_from_file"
     power_off node-8
     assert_nothing_undone
 }
@@ -223,7 +223,7 @@ setup_file() {
 
 # bats test_tags=long
 @test "guides: operators" {
-    follow node-1 doc/operators.md "Check it"
+    follow node-1 doc/first-cluster.md "Check it"
 }
 
 # bats test_tags=long

@@ -34,8 +34,8 @@ is_balanced_to() {
 }
 
 @test "members: DNS names every node, and the balancer sends requests to all of them" {
-    follow node-1 doc/reference/members.md "DNS and a load balancer" 1 >&2
-    follow node-1 doc/reference/members.md "DNS and a load balancer" 2 >&2
+    follow node-1 doc/reference/access.md "DNS and a load balancer" 1 >&2
+    follow node-1 doc/reference/access.md "DNS and a load balancer" 2 >&2
 
     wait_until 60 resolves all.cluster "10.0.0.1 10.0.0.2 10.0.0.3"
     resolves node-2.cluster 10.0.0.2

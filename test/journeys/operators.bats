@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/operators.md, "Replace the CA" of doc/certificates.md, and a node made by the operators' document.
+# doc/first-cluster.md, "Replace the CA" of doc/certificates.md, and a node made by the operators' document.
 # The hosts share 10.0.0.0/24, and each has its default route on another network, which the others don't reach.
 # shellcheck disable=SC2016 # scripts for the machines
 # bats file_tags=long
@@ -90,7 +90,7 @@ describe() {
     make_cluster 2 --advertise-addr 10.0.0.1
     describe node-1 >"$BATS_FILE_TMPDIR/bootstrapped-node-1"
     describe node-2 >"$BATS_FILE_TMPDIR/bootstrapped-node-2"
-    line="echo $(follow node-1 doc/operators.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
+    line="echo $(follow node-1 doc/first-cluster.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
 
     run --separate-stderr as_user node-3 "$line --advertise-addr 172.16.3.1"
     assert_failure
@@ -105,13 +105,13 @@ describe() {
 
 @test "operators: who was revoked stays out after the CA's directory is put back from an old copy" {
     local number
-    follow node-1 doc/operators.md "Add a person"
+    follow node-1 doc/first-cluster.md "Add a person"
     as_user node-1 'sudo cx-ca issue --operator bob --role admin --output bob'
     take /home/ops/eve-certificate eve
     take /home/ops/bob bob
     on node-1 cp -a /etc/caxton/ca /root/copy
     is_let_in eve 2
-    follow node-1 doc/operators.md "Remove a person"
+    follow node-1 doc/first-cluster.md "Remove a person"
     run ! is_let_in eve 2
 
     # The whole host is from an old snapshot, so only the other nodes know of it. Root's copy has root's files.
@@ -132,7 +132,7 @@ describe() {
 @test "recipes: a new gossip key is the only one on every host, and the old one lets nobody in" {
     local name old=$BATS_TEST_TMPDIR/old.keys
     install -m 600 "$MACHINES/node-1/etc/caxton/certs/gossip.keys" "$old"
-    follow node-2 doc/operators.md "A new gossip key"
+    follow node-2 doc/first-cluster.md "A new gossip key"
 
     for name in node-{1,2,3}; do
         assert_equal "$(jq -c --slurpfile old "$old" '[length, (. - $old[0] | length)]' "$MACHINES/$name/etc/caxton/certs/gossip.keys")" '[1,1]'
@@ -175,7 +175,7 @@ has_failed() {
     wait_until 90 has_failed node-3
     as_user node-1 'mv .config/caxton certificate'
 
-    as_user node-1 "$(block doc/operators.md "Remove a node") --yes"
+    as_user node-1 "$(block doc/first-cluster.md "Remove a node") --yes"
     wait_until 30 counts node-1 2
     wait_until 30 counts node-2 2
     run ! is_let_in lost 1
@@ -185,7 +185,7 @@ has_failed() {
 @test "operators: a host that joins after the new CA gets the settings from before" {
     new_machines node-4
 
-    as_user node-4 "echo $(follow node-1 doc/operators.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
+    as_user node-4 "echo $(follow node-1 doc/first-cluster.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
 
     assert_equal "$(<"$MACHINES/node-4/var/lib/caxton-settings/current/secrets/word")" "before the new CA"
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/reference/firewall.md. node-1 gets the rule for nftables, node-2 that for ufw, and node-9 is a stranger. Both members run sshd
+# doc/reference/access.md. node-1 gets the rule for nftables, node-2 that for ufw, and node-9 is a stranger. Both members run sshd
 # and a container. Another program has the watcher's port on node-2.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; terminal.bash sets variables
 # bats file_tags=long
@@ -44,7 +44,7 @@ gets_udp() {
 }
 
 type_rule() { # NAME HEADING ADDRESSES
-    follow "$1" doc/reference/firewall.md "$2" 1 "1i $(block doc/reference/firewall.md "A firewall" |
+    follow "$1" doc/reference/access.md "$2" 1 "1i $(block doc/reference/access.md "A firewall" |
         sed "/^ports=/s/=.*/=$(list_ports "$1")/; s/,192.*/$3/" | paste -sd ';')" >&2
 }
 
@@ -73,7 +73,7 @@ assert_cluster_works() {
     local port ports
     enter node-1 "$(block doc/install.md "The cluster")"
     await_end
-    assert_equal "ports=$(list_ports node-1)" "$(block doc/reference/firewall.md "A firewall" | grep ^ports=)"
+    assert_equal "ports=$(list_ports node-1)" "$(block doc/reference/access.md "A firewall" | grep ^ports=)"
     assert_regex "$output" " $(list_ports node-1 | sed 's/,/, /g')\\. .*doc/install.md#ports"
 
     run -0 --separate-stderr as_user node-2 "$(grep -o 'echo cxj1.*' <<<"$output") --api-addr :8090"

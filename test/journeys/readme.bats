@@ -437,7 +437,7 @@ assert_members() { # NAME COUNT
     as_user node-5 'sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --yes' >&2
     assert_closed node-5
 
-    follow node-5 doc/operators.md "Another host" | jq -r .token | as_user node-6 'sudo caxton bootstrap --token-file -' >&2
+    follow node-5 doc/first-cluster.md "Another host" | jq -r .token | as_user node-6 'sudo caxton bootstrap --token-file -' >&2
     assert_open node-5
     assert_members node-6 2
 }

@@ -59,6 +59,6 @@ assert_as_before() {
     assert_as_before
     on node-2 systemctl restart nftables
     assert_as_before
-    as_admin "$(block doc/reference/whole-host.md "Ports that were shut")" </dev/null
+    as_admin "$(block doc/reference/recovery.md "Ports that were shut")" </dev/null
     ask_port 10.0.0.2 9200
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/reference/whole-host.md: a server with Ubuntu's os-release, a source like a PPA and snaps moves to a Debian.
+# doc/reference/recovery.md: a server with Ubuntu's os-release, a source like a PPA and snaps moves to a Debian.
 # The real snapd installs no application without its store, so it is a stand-in: a package with its files, its units and `snap install`.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; variables of servers.bash
 # bats file_tags=long

@@ -18,7 +18,7 @@ import stat
 import sys
 from pathlib import Path
 
-# As doc/reference/whole-host.md says.
+# As doc/reference/recovery.md says.
 LEFT_OUT = """/proc /sys /dev /run /tmp /var/tmp /var/lib/apt/lists /var/log/journal /etc/caxton /var/lib/caxton* */.config/caxton
     */.cache/caxton /home/ops/recovery-kit.age /var/lib/containerd
     /var/lib/docker/[!v]* /var/lib/docker/vfs /var/lib/docker/volumes/metadata.db /var/lib/docker/volumes/backingFsBlockDev

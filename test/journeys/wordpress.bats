@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/applications.md: Debian's WordPress on MariaDB is found, saved while it gets uploads, and brought back on a new host.
+# doc/whole-host.md: Debian's WordPress on MariaDB is found, saved while it gets uploads, and brought back on a new host.
 # shellcheck disable=SC2016 # scripts for the machines
 # bats file_tags=long
 
@@ -60,7 +60,7 @@ recoverable() {
     local pages before after writer files
     install_wordpress
     wait_until 90 recoverable node-1 '.message | contains("/var/lib/mysql") and contains("caxton service discover --add")'
-    follow node-1 doc/applications.md "Find what runs"
+    follow node-1 doc/whole-host.md "Find what runs"
     recoverable node-1 '.message | contains("wp-content/uploads") and contains("caxton edit services/mariadb")'
     follow node-1 doc/reference/applications.md WordPress
     pages=$(get node-1 '' '?p=50')

@@ -114,7 +114,7 @@ assert_no_notice() {
     run ! is_recoverable node-1
     on node-1 rm /var/lib/caxton-services/rehearsal.json
     wait_until 60 is_recoverable node-1
-    as_user node-1 "$(block doc/rehearsal.md "Each month")" </dev/null >/dev/null
+    as_user node-1 "$(block doc/disaster-recovery.md "Each month")" </dev/null >/dev/null
     on node-1 systemctl is-active cx-rehearse.timer
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/reference/members.md and a new gossip key, with a real dnsmasq and HAProxy. The test starts what systemd would.
+# doc/reference/access.md and a new gossip key, with a real dnsmasq and HAProxy. The test starts what systemd would.
 
 load ../bats/common
 load ../bats/pages
@@ -18,7 +18,8 @@ balanced_to() {
     local front number
     cd "$BATS_TEST_TMPDIR"
     front=$(free_loopback)
-    sed -n '/^### A new gossip key/,/^## /p' "$CX_ROOT/doc/operators.md" | cat "$CX_ROOT/doc/reference/members.md" - >page.md
+    sed -n '/^### A new gossip key/,/^## /p' "$CX_ROOT/doc/first-cluster.md" |
+        cat <(sed -n '/^## Following the members/,$p' "$CX_ROOT/doc/reference/access.md") - >page.md
     move_host_folders
     moved+="; s,/var/lib\|/etc/systemd\|/etc/dnsmasq.d\|/etc/haproxy,$PWD,g; s,-o caxton,,; s,127.0.0.1:53,$front:5353,; s,:8000,$front&,"
     moved+="; s,sudo systemctl.*,,; s,$PWD/cluster\$,$PWD/dnsmasq.conf,"

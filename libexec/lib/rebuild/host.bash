@@ -1,4 +1,4 @@
-# rebuild/host.bash: brings the rest of a lost host back (doc/reference/whole-host.md); sourced by recover/data.bash. It decides which
+# rebuild/host.bash: brings the rest of a lost host back (doc/reference/recovery.md); sourced by recover/data.bash. It decides which
 # steps do that, and has their one question. The parts are in the files that it sources.
 #
 # All that is not put in its place stays in $kept, which only root can read:

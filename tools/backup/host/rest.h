@@ -1,4 +1,4 @@
-/* The rest of a host: every file of its local disks that nothing else brings back. doc/reference/whole-host.md has the rules.
+/* The rest of a host: every file of its local disks that nothing else brings back. doc/reference/recovery.md has the rules.
  *
  * The script lib/host-facts says what the host has: mounts, packages, units, ports and containers. Those facts and what was left out
  * go into the backup as cx-service/host.json, for `caxton recover`. */
