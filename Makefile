@@ -7,9 +7,9 @@
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
-#   make bench                        speed beside peers, as a table; bench-doc writes doc/contributing/figures.md, and the curves
+#   make bench                        speed beside peers, as a table; bench-doc writes that of doc/performance.md
 #   make footprint                    the size of the package, and the memory and CPU time of idle daemons
-#   make curves                       cost against size; curves-doc writes tables and pictures into doc/contributing/benchmarks.md
+#   make curves                       cost against size
 #   make reference                    writes configuration.md, checks.md and limits.md of doc/reference, and doc/agents/api.md
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
@@ -113,7 +113,7 @@ $(BUILD)/compiler: FORCE
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
-.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc footprint curves curves-doc layers style lint manual reference install uninstall deb release clean
+.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc footprint curves layers style lint manual reference install uninstall deb release clean
 .SECONDARY:
 .SECONDEXPANSION:
 .DELETE_ON_ERROR:
@@ -270,9 +270,9 @@ unit: $(UNITS)
 bench: $(if $(BENCH),all,deb) $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
 
-bench-doc: deb $(BUILD)/bench/service_history
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/contributing/figures.md
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/contributing/benchmarks.md
+DOC_BENCH := whole-host databases:postgresql,orders,10 move:database frequent undo backup-distant:s3 backup-distant:far backup:dump footprint
+bench-doc: deb
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md $(DOC_BENCH)
 
 footprint: deb
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table footprint
@@ -280,9 +280,6 @@ footprint: deb
 # CURVES="members files" runs only these.
 curves: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves $(CURVES)
-
-curves-doc: all
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/contributing/benchmarks.md $(CURVES)
 
 layers: all
 	@CX_BUILD=$(BUILD) scripts/layers
