@@ -70,9 +70,9 @@ type_at_new_server() { # HEADING [SED]
     as_admin "$(block doc/moving.md "$1" | sed -e "$passphrase_from_file" -e "${2-}")" </dev/null
 }
 
-# is_healthy: the machines share their CPUs with other tests.
+# is_healthy: the machines share their CPUs with other tests. front.service has the port 80 and names no site, on both servers.
 is_healthy() {
-    as_admin 'sudo caxton status || true' </dev/null | jq -se '[first.checks[] | select(.status != "ok").name] - ["cpu_usage"] == []'
+    as_admin 'sudo caxton status || true' </dev/null | jq -se '[first.checks[] | select(.status != "ok").name] - ["cpu_usage", "websites_watched"] == []'
 }
 
 @test "move: the first command starts nothing, also after a reboot, and changes nothing in the storage" {
