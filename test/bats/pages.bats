@@ -19,6 +19,7 @@ declare -gA run_elsewhere=(
     ["doc/reference/moves.md"]=test/journeys/move-worse.bats
     ["doc/reference/databases.md"]=test/journeys/databases.bats
     ["doc/reference/recovery.md"]=test/journeys/recover.bats
+    ["doc/reference/rehearsals.md"]=test/journeys/rehearse.bats
     ["doc/reference/services.md"]=test/journeys/backup-stop.bash
     ["doc/reference/settings.md"]=test/journeys/settings.bats
     ["doc/upgrading.md"]=test/journeys/install.bats

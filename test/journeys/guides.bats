@@ -170,7 +170,7 @@ setup_file() {
     new_machines node-8
     give_sources node-8
     hand_over node-8 recovery-kit.age passphrase
-    follow node-8 doc/disaster-recovery.md "The command for a spare host" 1 "$passphrase_from_file"
+    follow node-8 doc/reference/rehearsals.md "The command for a spare host" 1 "$passphrase_from_file"
     power_off node-8
     assert_nothing_undone
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/disaster-recovery.md, on a spare host: node-1 lives, node-9 is its SFTP storage, and node-8 is the spare. No backup has the rest of a host.
+# doc/reference/rehearsals.md, on a spare host: node-1 lives, node-9 is its SFTP storage, and node-8 is the spare. No backup has the rest of a host.
 # The files server-rehearsal-*.bats have a server that rehearses itself, and server-worse.bats a spare with the rest of the host.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 # bats file_tags=long
@@ -78,7 +78,7 @@ teardown_file() {
 }
 
 print_command() { # NODE
-    block doc/disaster-recovery.md "The command for a spare host" | sed "s/node-2/$1/"
+    block doc/reference/rehearsals.md "The command for a spare host" | sed "s/node-2/$1/"
 }
 
 # rehearse MACHINE NODE [OPTIONS]: prints the result.
