@@ -383,8 +383,7 @@ deb: all manual
 	rm -rf $(DEB) && mkdir -p $(DEB)
 	cp -R share/debian $(DEB)/debian
 	cp share/logrotate/caxton $(DEB)/debian/cx.logrotate
-	cp -R README.md doc $(DEB)
-	cp CHANGELOG.md $(DEB)/NEWS.md
+	cp -R README.md CHANGELOG.md doc $(DEB)
 	for file in changelog NEWS; do scripts/debian-notes $$file $(DEB_VERSION) "$(DEB_DATE)" >$(DEB)/debian/$$file || exit; done
 	umask 022 && cd $(DEB) && CX_SOURCE=$(CURDIR) CX_VERSION=$(VERSION) CX_BUILD=$(BUILD) \
 	  $(if $(CROSS),dpkg-architecture -a$(ARCHITECTURE) -c) debian/rules binary

@@ -12,8 +12,9 @@ TUTORIAL, TUTORIAL_WORDS = pathlib.Path("doc/your-server.md"), 1700
 INSTALLED = "/usr/share/doc/cx/doc/"
 CHANGE_CHARACTERS = 160
 LEAD_LINES = 5
+STEPS = "### Upgrade steps"
 LINK = re.compile(r'(?:\]\(|\bsrc(?:set)?=")(?![a-z]+:)([^)"\s]+)')
-HINT = re.compile(r"\bdoc/(?:cx/doc/)?((?:[\w-]+/)?[\w-]+\.md(?:#[\w-]+)?)")
+HINT = re.compile(r"\bdoc/(?!cx/CHANGELOG\.md)(?:cx/doc/)?((?:[\w-]+/)?[\w-]+\.md(?:#[\w-]+)?)")
 COMMENT = re.compile(r"(?ms)(?:^|(?<=\s))(?:/\*\s.*?\*/|#(?: [^\n]*)?$)")
 
 
@@ -99,16 +100,21 @@ def check_leads():
 
 
 def check_changelog():
-    seen, takes_list = set(), False
+    """The upgrade steps follow the lead. They may have headings of their own, and long lines."""
+    seen, section = set(), ""
     for number, line in enumerate(pathlib.Path("CHANGELOG.md").read_text("utf-8").splitlines(), 1):
         if version := re.match(r"## ([\w.]+)", line):
             if version[1] in seen:
                 yield f"CHANGELOG.md:{number}: a second {version[1]}"
             seen.add(version[1])
+        if line == STEPS and not section.startswith("## "):
+            yield f"CHANGELOG.md:{number}: the upgrade steps must follow the lead"
+        if section == STEPS and not re.match("#{1,3} ", line):
+            continue
         if line.startswith("#"):
-            takes_list = bool(version or re.fullmatch("### (Added|Changed|Fixed|Security)", line))
-        elif line.startswith("- ") and not takes_list:
-            yield f"CHANGELOG.md:{number}: not under Added, Changed, Fixed or Security"
+            section = line
+        elif line.startswith("- ") and not re.fullmatch("## .*|### (Added|Changed|Fixed|Security)", section):
+            yield f"CHANGELOG.md:{number}: not under Upgrade steps, Added, Changed, Fixed or Security"
         elif len(line) > CHANGE_CHARACTERS:
             yield f"CHANGELOG.md:{number}: over {CHANGE_CHARACTERS} characters"
 

@@ -283,7 +283,7 @@ bool cx_passphrase_refuse_cut(cx_err *err)
 {
     cx_fail(err, CX_INVALID, "--passphrase-file: a zero byte would cut the passphrase short");
     return cx_hint(err, "save the file as UTF-8 text. If a key has that passphrase already, "
-                        "see UTF-16 in /usr/share/doc/cx/doc/reference/earlier-upgrades.md");
+                        "see UTF-16 in /usr/share/doc/cx/CHANGELOG.md");
 }
 
 void cx_passphrase_free(char **owner)

@@ -132,7 +132,7 @@ mode_of() {
 }
 
 # bats test_tags=ci
-@test "authority: a passphrase in UTF-16 makes no next key, until the upgrade note has replaced it" {
+@test "authority: a passphrase in UTF-16 makes no next key, until the upgrade step has replaced it" {
     local step remedy
     umask 077
     echo 'correct horse' | iconv -t UTF-16LE >OLD
@@ -146,7 +146,7 @@ mode_of() {
     done
 
     echo 'correct horse' >NEW
-    remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/doc/reference/earlier-upgrades.md")
+    remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/CHANGELOG.md")
     $remedy >locked/ca.key
     run --separate-stderr cx-ca authority add --ca-dir locked --passphrase-file first-letter
     assert_error permission

@@ -35,7 +35,7 @@ installed() {
     refute_output --regexp '^[EW]:'
 }
 
-@test "deb: NEWS.Debian has what everybody must do, for this version, and the changelog has every release" {
+@test "deb: NEWS.Debian has what everybody must do and the steps of this version, and the changelog has every release" {
     local docs=$TREE/usr/share/doc/cx version word
     for version in $(dpkg-deb -f "$PACKAGE" Version) $(grep -o '^[0-9.]*' "$CX_ROOT/test/releases.txt"); do
         run -0 --separate-stderr dpkg-parsechangelog -l "$docs/changelog.gz" --from "$version" --to "$version" -S Changes
@@ -46,8 +46,12 @@ installed() {
     run -0 --separate-stderr dpkg-parsechangelog -l "$docs/NEWS.Debian.gz"
     assert_equal "$stderr" ""
     assert_line "Version: $(dpkg-deb -f "$PACKAGE" Version)"
-    sed -n '/^### What everybody must do/,/^##/{/^##\|```/d; s/\]([^)]*)//g; p}' "$CX_ROOT/doc/upgrading.md" | grep -oE '[a-z]+' >"$BATS_TEST_TMPDIR/words"
+    {
+        sed -n '/^## What everybody must do/,/^##/{/^##/!p}' "$CX_ROOT/doc/upgrading.md"
+        awk '/^## / {releases++} /^###? / {is_step = $0 == "### Upgrade steps"} releases == 1 && is_step' "$CX_ROOT/CHANGELOG.md"
+    } | sed '/```/d; s/\]([^)]*)//g' | grep -oE '[a-z]+' | sort -u >"$BATS_TEST_TMPDIR/words"
     while read -r word; do [[ $output == *"$word"* ]] || fail "NEWS.Debian lacks '$word'"; done <"$BATS_TEST_TMPDIR/words"
+    cmp "$CX_ROOT/CHANGELOG.md" "$docs/CHANGELOG.md"
 }
 
 @test "deb: systemd finds nothing wrong with the units, and little that they could break" {

@@ -156,8 +156,10 @@ takes_commands() {
     printf '%s\n' '# Manual' '## Start' '[a](a.md#its-a-b) [b](a.md#code) [c](c.md)' '## Reference' >doc/README.md
     printf '%s\n' "# It's \`a\`, b" '```' '# code' '```' 'Since 0.1.0.' {1..1200} >doc/a.md
     echo '[a](../a.md)' >doc/reference/b.md
-    printf '%s\n' '"see /usr/share/doc/cx/doc/a.md#gone"' '/* doc/a.md */' 'hint("see a.md");' '"see /usr/share/doc/cx/"' '"doc/a.md"' >lib/a.c
-    printf '%s\n' '## 0.1.0' '- '{1..5} '### Other' '- a' '## 0.1.0, again' '### Fixed' '- b' "- $(seq -s ' ' 60)" '## Unreleased' >CHANGELOG.md
+    printf '%s\n' '"see /usr/share/doc/cx/doc/a.md#gone"' '/* doc/a.md */' 'hint("see a.md");' '"see /usr/share/doc/cx/"' '"doc/a.md"' \
+        '"see /usr/share/doc/cx/CHANGELOG.md"' >lib/a.c
+    printf '%s\n' '## 0.1.0' '- '{1..5} '### Other' '- a' '## 0.1.0, again' '### Fixed' '- b' "- $(seq -s ' ' 60)" '### Upgrade steps' \
+        '## Unreleased' '### Upgrade steps' '#### Before' "- $(seq -s ' ' 60)" >CHANGELOG.md
     run -1 "$CX_ROOT/test/manual.py" .
     assert_output "doc/README.md: broken link a.md#code
 doc/README.md: broken link c.md
@@ -167,9 +169,10 @@ doc/reference/b.md: not in doc/README.md
 doc/a.md: 1210 words, over 1200
 doc/a.md: names version 0.1.0
 CHANGELOG.md: 0.1.0 must begin with 5 lines on what is new, not 0
-CHANGELOG.md:8: not under Added, Changed, Fixed or Security
+CHANGELOG.md:8: not under Upgrade steps, Added, Changed, Fixed or Security
 CHANGELOG.md:9: a second 0.1.0
-CHANGELOG.md:12: over 160 characters"
+CHANGELOG.md:12: over 160 characters
+CHANGELOG.md:13: the upgrade steps must follow the lead"
 }
 
 @test "pages: every scripts/NAME that a page names runs from a checkout" {

@@ -45,7 +45,7 @@ setup_file() {
                 cmp cx_*.deb "$1"/cx_*+deb"$(cut -d. -f1 /etc/debian_version)_$2.deb"
                 apt-listchanges --frontend=text --which=news --since=0.3.0 cx_*.deb' - "$OUTPUT" "$architecture"
             refute_line --regexp '^W:'
-            assert_output --partial /usr/share/doc/cx/doc/upgrading.md
+            assert_output --partial /usr/share/doc/cx/CHANGELOG.md
         done
     done
 }
