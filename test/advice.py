@@ -48,7 +48,8 @@ def commands_of(path):
             line = " ".join(itertools.takewhile(lambda word: word not in PROSE, words))
             for placeholder, value in PLACEHOLDERS:
                 line = re.sub(placeholder, value, line)
-            if program == "caxton" and line:
+            # `backup size` walks through the disks of this machine, however large: test/bats/rest-of-host.bats gives it a small one.
+            if program == "caxton" and line and line != "backup size":
                 yield line
 
 
