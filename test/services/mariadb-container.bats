@@ -35,7 +35,7 @@ case $1 in
     stop) [[ -z $server ]] || { kill "$server" && tail --pid "$server" --sleep-interval 0.1 --follow /dev/null; } ;;
     exec)
         while [[ $1 != sh ]]; do shift; done
-        MARIADB_ROOT_PASSWORD=chief exec nsenter --target "$server" --pid --mount "$@"
+        exec env ${LOGIN:-MARIADB_ROOT_PASSWORD=chief} nsenter --target "$server" --pid --mount "$@"
         ;;
 esac
 END
@@ -113,4 +113,17 @@ take_step() {
     grep -q 'cluster dump complete' rest.sql
     run ! grep -F '(4711)' rest.sql
     sql forum -e 'INSERT INTO z VALUES (1); DROP DATABASE forum'
+}
+
+@test "container: without root's password, a database that the application's user can't see makes the dump incomplete" {
+    export LOGIN="MYSQL_RANDOM_ROOT_PASSWORD=1 MYSQL_USER=blog MYSQL_PASSWORD=word"
+    sql -e 'CREATE DATABASE `my-blög`; CREATE TABLE `my-blög`.posts (n int); CREATE DATABASE unused;
+        GRANT ALL ON `my-blög`.* TO blog@localhost IDENTIFIED BY "word"' --default-character-set=utf8mb4
+
+    run -3 --separate-stderr compose save
+
+    assert_output --regexp 'CREATE TABLE .posts.*cluster dump complete'
+    assert_equal "$(grep ^missing <<<"$stderr" | cut -f 1)" "missing: database books"
+    sql -e 'GRANT ALL ON books.* TO blog@localhost'
+    compose save >/dev/null
 }

@@ -188,6 +188,23 @@ mariadb_pack() {
     pack_matching "$@"
 }
 
+# report_hidden NAME…: names each database that has tables in the data directory, and is not among these. The name of a directory has
+# codes with @ for all but letters, digits and _.
+report_hidden() {
+    for path in "/proc/$pid/cwd"/*/; do
+        directory=$(basename "$path")
+        case $directory in mysql | sys | performance_schema) continue ;; esac
+        find "$path" -name '*.frm' -o -name '*.ibd' -o -name '*.MYD' 2>/dev/null | grep -q . || continue
+        pattern=$(printf '%s\n' "$directory" | sed -E 's/@([0-9a-f]{4}|..)/*/g')
+        for name; do
+            # shellcheck disable=SC2254 # it is a pattern
+            case $name in $pattern) continue 2 ;; esac
+        done
+        printf 'missing: database %s\t%s\n' "$directory" "the user $user can't see it: give the container root's password as MYSQL_ROOT_PASSWORD" >&2
+        dump_status=3
+    done
+}
+
 mariadb_dump() {
     names=$(mariadb_sql -e 'SHOW DATABASES')
     set --
@@ -203,6 +220,7 @@ END
     [ "$user" = root ] || method=dump_readable # the application's user has no right to the lock
     [ $# = 0 ] || "$method" dump_databases "$@"
     for_accounts "'SHOW GRANTS FOR ', account"
+    [ "$user" = root ] || report_hidden "$@"
     echo '-- MariaDB database cluster dump complete'
     exit "$dump_status"
 }
