@@ -74,6 +74,7 @@ def tell_difference($project):
     | {container: .name, is_replaced: ($is_replaced and ($wanted != null or $project.has_files)), message: (
         if $wanted == null then "the container \(.name), with the image \($has), did not exist at that time"
         elif $is_replaced then "the container \(.name) gets the image \($wanted.name) (\($wanted.id | short)) back, in place of \($has)"
+            + if $wanted.name == .image_name then "; the tag does not move, so `docker compose up` would undo that" else "" end
         else "the container \(.name) keeps the image \($has), which is \(if $project.spent then "not" else "newer than" end) the one of that time, "
             + "\($wanted.name) (\($wanted.id | short))" + if $project.may_replace or is_spared($project) then "" else "; it may change the restored data again" end
         end)};
