@@ -26,6 +26,7 @@ def forwarding:
 
 if .stage == "asking" then
     behind("No backup has these, so they stay behind:"),
+    "What anybody changes here by ssh or SFTP after this step stays behind.",
     "These will stop, with cron and all timers. If your login needs one of them, add --keep UNIT:",
     "  \([(.units[] | select(.was_active and (.when | IN("first", "last", "engines"))).name | rtrimstr(".service")), .containers[].name] | unique | join(", ") | plain)"
 else "", (
