@@ -94,6 +94,24 @@ remove_small() {
     for name in one two three; do remove_small "$name"; done
 }
 
+@test "compose: a project is refused while only a shell has the values of its variables" {
+    on node-1 bash -ec 'mkdir /srv/mail && cd /srv/mail && cat >compose.yaml && WORD=plum KEY=pear docker compose up --detach' <<'END'
+services:
+  web:
+    image: shop/front
+    command: [sleep, "1000"]
+    environment: ["URL=smtp://mail:${WORD}@example.org", KEY, UNUSED, "PRICE=5$$"]
+END
+    run as_user node-1 'sudo caxton service discover --add --yes'
+    assert_output --regexp 'only a shell has set KEY, WORD.*/srv/mail/\.env'
+    refute_output --regexp 'plum|pear'
+    run ! on node-1 cx-config services mail
+
+    on node-1 sh -c 'printf "%s\n" WORD=plum KEY=pear >/srv/mail/.env'
+    add_projects mail
+    remove_small mail
+}
+
 @test "compose: root runs no file that an ordinary user can change" {
     local path
     on node-1 bash -ec 'useradd eve && mkdir -p /srv/{open,parts,far} && cd /srv

@@ -43,3 +43,12 @@ def is_below($directory): . + "/" | startswith($directory + "/");
 
 # The mount of a container that holds this path, or null.
 def mount_of($path): [.Mounts[] | select(.Type != "tmpfs") | select(.Destination as $top | $path | is_below($top))] | max_by(.Destination | length);
+
+# shell_variables(UNSET): the input has the containers, the model of their files, and their images. Names the variables whose values
+# the containers have, and the files lack. UNSET has those that the files use, and don't set.
+def shell_variables($unset):
+    . as [$containers, $model, $images]
+    | [$containers[] | .Image as $id | ($model.services[service].environment // {}) as $wanted
+       | (.Config.Env - ($images[] | select(.Id == $id).Config.Env // []))[] | capture("^(?<key>[^=]+)=(?<value>.+)") | select(.key | in($wanted))
+       | if $wanted[.key] == null then .key elif (.value | length) > ($wanted[.key] | length) then ($unset / " ")[] else empty end]
+    | unique | join(", ");

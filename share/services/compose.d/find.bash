@@ -88,6 +88,17 @@ find_home() {
         --argjson wanted "$(jq '[.services[].volumes[]?.source, (.secrets, .configs | .[]?.file) | strings | rtrimstr("/")]' <<<"$model")"
 }
 
+# Fails if a container has a value that a shell gave Compose, since cx would make it anew without. Compose's own words name the
+# variables that the files lack; one that they only pass on is null in the model.
+refuse_shell_variables() {
+    local unset names
+    unset=$(grep -oP '\w+(?=\W+variable is not set)' "$scratch/$project.errors" | sort -u | xargs) || true
+    [[ -n $unset || $model == *null* ]] || return 0
+    names=$({ printf '%s\n' "$containers" "$model" && query '.[].Image' | xargs "$engine" image inspect; } |
+        jq -sr -L "$parts" --arg unset "$unset" 'include "containers"; shell_variables($unset)') || return 0 # an image may be gone
+    [[ -z $names ]] || fail "only a shell has set $names, which a restore would lack: put that into $directory/.env" 66
+}
+
 # A project may lie directly in a home or system directory. A restore must not put all of that back, so only its files are saved.
 report_files() {
     local path real
@@ -112,6 +123,7 @@ report_files() {
                 and (.HostConfig.PortBindings | length) == 0 and .Config.Healthcheck == null))) | service)) as $optional
         | {optional: $optional, services: (map(service | select(in($profiled))) - $optional)}' -c \
         --argjson profiled "$(jq '.services | map_values(has("profiles"))' <<<"$model")"
+    refuse_shell_variables
 }
 
 # The newest container says how Compose was called last.
