@@ -17,7 +17,7 @@ invitation() {
 # well HOST: nothing is wrong there but what a busy machine causes.
 well() {
     { on "$1" cx-health all --all || true; } | jq -e '[.checks[] | select(.status != "ok" and (.informational | not))
-        | select(.name | IN("cpu_usage", "message_processing_time", "disk_usage", "memory_usage") | not)] == []'
+        | select(.name | IN("cpu_usage", "message_processing_time", "disk_usage", "memory_usage") | not)] | if . == [] then true else halt_error end'
 }
 
 @test "three hosts, three commands: one cluster, which counts who has joined" {

@@ -27,7 +27,8 @@ for place in /etc /var "$HOME"; do
     mount -t overlay overlay \
         -o "userxattr,lowerdir=$place,upperdir=$folder/$name$place/upper,workdir=$folder/$name$place/work" "$place"
 done
-rm -rf /etc/caxton /var/lib/caxton /var/log/caxton "$HOME/.config/caxton"
+mount -t tmpfs -o mode=755 tmpfs /var/log # this machine's access logs belong to users that these hosts lack
+rm -rf /etc/caxton /var/lib/caxton{,-services} "$HOME/.config/caxton"
 mkdir -p /etc/cron.d
 mkdir "$folder/$name/scratch"
 touch "$folder/$name.ready"
