@@ -76,7 +76,7 @@ assert_installed() { # NODE SERVICE:VERSION…
 
 # kill_run NODE: kills the run itself, not only its terminal.
 kill_run() {
-    on "$1" pkill -KILL -u root -f 'rolling-upgrade --service'
+    on "$1" pkill -KILL -u root -f 'rolling-upgrade --yes --service'
 }
 
 last_run() { # SERVICE
