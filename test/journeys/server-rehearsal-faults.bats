@@ -59,9 +59,10 @@ setup_file() {
     on node-1 systemctl start cx-backup-services
 }
 
-# rehearse STATUS [OPTIONS]: sets output to the result.
+# rehearse STATUS [OPTIONS]: by ssh, as people do. Sets output to the result.
 rehearse() {
-    run --separate-stderr as_user node-1 "sudo timeout 1500 caxton recover --rehearse --yes ${2-}" </dev/null
+    run --separate-stderr on node-9 ssh -n -o BatchMode=yes -o StrictHostKeyChecking=no ops@10.0.0.1 \
+        "sudo timeout 1500 caxton recover --rehearse --yes ${2-}"
     ((status == $1)) || fail "exit status $status: ${lines[-1]-} $stderr"
     output=$(jq -c 'del(.time, .run_id, .phase, .step, .status, .detail)' <<<"${lines[-1]}")
     validate_schema recover

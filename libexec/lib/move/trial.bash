@@ -79,7 +79,8 @@ run_trial() {
     hand_in_files
     tar -c -C "$scratch" kit kit.json survey survey.json old-host.json | in_copy tar -x -C "$scratch"
     in_copy ln -s "$scratch" "$trial_link"
-    (close_inherited && run_in_copy "$PWD" "${SUDO_USER-}" "${words[@]}") </dev/null >"$scratch/trial.out" 2>"$scratch/trial.errors" &
+    (close_inherited && run_in_copy "$PWD" "${SUDO_USER-}" "$(find_connection)" "${words[@]}") \
+        </dev/null >"$scratch/trial.out" 2>"$scratch/trial.errors" &
     pid=$!
     while has_copy_room; do
         kill -0 "$pid" 2>/dev/null || return 0

@@ -78,10 +78,10 @@ has_copy_room() {
     ((free > copy_reserve_bytes))
 }
 
-# run_in_copy DIRECTORY CALLER WORD…: runs this script there.
+# run_in_copy DIRECTORY CALLER CONNECTION WORD…: runs this script there, as if CALLER had come by that connection of ssh, if any.
 run_in_copy() {
     in_copy env --chdir "$1" --default-signal=INT,QUIT --unset={TMPDIR,SUDO_USER,CX_PROGRESS_FILE} "CX_REHEARSED_BY=$2" \
-        "CX_CONFIG=$host_config" "SSH_CONNECTION=$(find_connection)" "$BASH" "$script" "${@:3}"
+        "CX_CONFIG=$host_config" "SSH_CONNECTION=$3" "$BASH" "$script" "${@:4}"
 }
 
 # ---- in the copy

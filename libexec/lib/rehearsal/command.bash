@@ -157,7 +157,7 @@ recover_in_copy() {
     while IFS= read -r line; do
         echo "$line" >>"$scratch/copy.out"
         [[ $line == *'"phase":"result"'* ]] || show_record "$line"
-    done < <(close_inherited && run_in_copy / root "${words[@]}" </dev/null 2>"$scratch/copy.errors")
+    done < <(close_inherited && run_in_copy / root "" "${words[@]}" </dev/null 2>"$scratch/copy.errors")
 }
 
 # run_copy: false if the recovery in it was not begun.

@@ -44,6 +44,8 @@ keep_evidence() {
         cat "$scratch"/copy.{out,errors}
         echo "---- apt in the copy"
         in_copy sh -c 'tail -q -n 500 /var/lib/lost-host/*/packages.log' || true
+        echo "---- the trial of the login in the copy"
+        in_copy sh -c 'tail -q -n 100 /var/lib/lost-host/*/login.log 2>/dev/null' || true
         echo "---- the journal of the copy"
         in_copy timeout 1m journalctl --no-pager --lines 5000 || true
     } >"$scratch/rehearsal.log" 2>&1 </dev/null
