@@ -103,7 +103,7 @@ inspect_all() {
 }
 
 list_image_names() {
-    ask_docker image ls --filter dangling=false --format $'has\x1fimage\x1f{{.Repository}}:{{.Tag}}'
+    ask_docker image ls --filter dangling=false --format $'has\x1fimage\x1f{{.Repository}}:{{.Tag}}' | sed '/:<none>$/d'
 }
 
 # list_unit_commands: prints each `docker run` of an active service. Its process shows it also where a script has it.

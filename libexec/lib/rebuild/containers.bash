@@ -36,7 +36,7 @@ pull_images_of() {
     may_change_system && type -P docker >/dev/null || return 0
     images=$(jq -r 'select(.kind == "image" and .built != true and (.digest | strings | contains("@"))) | "\(.name) \(.digest)"' "$scratch/needs-$1")
     [[ -n $images ]] || return 0
-    carry_images < <(cut -d ' ' -f 2 <<<"$images")
+    carry_images <<<"$(cut -d ' ' -f 2 <<<"$images")"
     while read -r name digest; do pull_image "$digest" "$name" </dev/null || true; done <<<"$images"
 }
 
@@ -100,7 +100,7 @@ fetch_images() {
     : >"$scratch/lacking-images"
     release_docker
     start_docker || true # each pull says so
-    carry_images < <(old_value '.images[] | select(.file == "").digest')
+    carry_images <<<"$(old_value '.images[] | select(.file == "").digest')"
     get_images
     while IFS=$'\t' read -r name reason; do
         add_missing "image $name" "$reason" "let Docker reach its registry; then: $recover_line"
