@@ -15,7 +15,7 @@ from pathlib import Path
 import mentions
 
 # The words with which a sentence goes on after its command.
-PROSE = mentions.PROSE | set("accepts keeps lists names prints shows tries".split())
+PROSE = mentions.PROSE | set("accepts keeps lists names prints shows takes tries".split())
 PLACEHOLDERS = (
     (r"(service-down|service log|services) (\$\S+|X|SERVICE|SITE|NAME)", r"\1 shop"),
     (r"(trace|messages retry) ID", r"\1 first-2"),
@@ -29,6 +29,7 @@ PLACEHOLDERS = (
 # These commands need what the cluster lacks, and must end with that status. Their journeys and tests have it.
 LACKING = {
     "backup ": 66,  # a storage
+    "edit ": 64,  # a terminal for the editor
     "node store ": 78,  # a shared store
     "recover --kit FILE ": 66,  # a kit and an empty host: test/journeys/server-cluster.bats types this advice
     "service log shop": 66,  # the service
