@@ -270,7 +270,7 @@ unit: $(UNITS)
 bench: $(if $(BENCH),all,deb) $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
 
-DOC_BENCH := whole-host databases:postgresql,orders,10 move:database frequent undo backup-distant:s3 backup-distant:far backup:dump footprint
+DOC_BENCH := whole-host databases:postgresql,orders,10 move:database frequent undo backup-distant:s3 backup-distant:far backup:dump backup:month footprint
 bench-doc: deb
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md $(DOC_BENCH)
 

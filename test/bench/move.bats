@@ -75,12 +75,8 @@ build_shop() {
         >/etc/nginx/sites-enabled/orders; systemctl reload nginx'
 }
 
-@test "a move with a database of 1 GB, also by the commit in RELEASE" {
+@test "a move with a database of 1 GB" {
     [[ $MEASURED == database ]] || skip
-    if [[ -n $RELEASE ]]; then
-        PACKAGE=$(CX_OLD_RELEASES=$CX_ROOT/build/optimized-releases CX_OLD_CFLAGS=-O2 "$CX_ROOT/test/compat/build-release" "$RELEASE" deb)
-        PACKAGE=$(echo "$PACKAGE"/build/cx_*.deb)
-    fi
     build_shop 10
     set_up_watched_server
     measure_move move node-1 node-2
