@@ -58,6 +58,7 @@ static void names_become_the_same_word_everywhere(void **state)
         {"0.0.0.0:80 127.0.0.1 ::1 10:20:30 1.2.3", "0.0.0.0:80 127.0.0.1 ::1 10:20:30 1.2.3"},
         {"at 2026-11-24T10:00:00Z dead beef abc:def", "at 2026-11-24T10:00:00Z dead beef abc:def"},
         {"db7.example.org, DB7.example.org:5432", "host-1, host-1:5432"},
+        {"0109Z-db7.example.org-full from_10.1.2.30_up", "0109Z-host-1-full from_address-2_up"},
         {"xdb7.example.org db7.example.orgs", "xdb7.example.org db7.example.orgs"},
     };
     CX_AUTO(bundle_obfuscator_close) bundle_obfuscator *obfuscator = bundle_obfuscator_open();

@@ -374,7 +374,7 @@ static json_t *make_manifest(const making *job)
     json_t *missing = list_missing_logs(job), *host;
     size_t at;
 
-    /* The command has a host's name within a file name, where the obfuscator does not find it. */
+    /* The command would not run with another word in place of its host's name. */
     if (job->option->obfuscate)
         json_array_foreach (missing, at, host)
             json_object_del(host, "command");

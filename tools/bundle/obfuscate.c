@@ -20,10 +20,11 @@ static bool is_of_address(uint8_t byte)
     return byte != '\0' && strchr("0123456789abcdefABCDEF.:", byte) != NULL;
 }
 
-static bool is_of_name(uint8_t byte)
+/* A hyphen or an underscore ends a word, since they join a host's name to ids and file names. */
+static bool is_of_word(uint8_t byte)
 {
     return (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'z') ||
-           (byte >= 'A' && byte <= 'Z') || byte == '-' || byte == '_';
+           (byte >= 'A' && byte <= 'Z');
 }
 
 /* The word that stands for it. */
@@ -62,7 +63,7 @@ static size_t take_address(cx_bytes text, size_t at, char address[ADDRESS_TEXT_M
     while (size < ADDRESS_TEXT_MAX && at + size < text.size && is_of_address(text.data[at + size]))
         size++;
     for (; size >= 2; size--) {
-        if (at + size < text.size && is_of_name(text.data[at + size]))
+        if (at + size < text.size && is_of_word(text.data[at + size]))
             continue; /* a word that only begins like one */
         memcpy(address, text.data + at, size);
         address[size] = '\0';
@@ -83,7 +84,7 @@ static size_t take_host(const bundle_obfuscator *obfuscator, cx_bytes text, size
 
         if (size > longest && text.size - at >= size &&
             strncasecmp((const char *)text.data + at, host, size) == 0 &&
-            (at + size == text.size || !is_of_name(text.data[at + size])))
+            (at + size == text.size || !is_of_word(text.data[at + size])))
             longest = size;
     }
     return longest;
@@ -139,7 +140,7 @@ void bundle_obfuscate(bundle_obfuscator *obfuscator, cx_bytes text, cx_buffer *o
         }
         at += size;
         /* After a colon may stand an address (`addr:10.0.0.1`), after a full stop the rest of one. */
-        begins = !is_of_name(text.data[at - 1]) && text.data[at - 1] != '.';
+        begins = !is_of_word(text.data[at - 1]) && text.data[at - 1] != '.';
         if (at >= 2 && text.data[at - 2] == '\\')
             begins = true; /* \n of a JSON text */
     }
