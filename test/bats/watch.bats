@@ -206,7 +206,7 @@ has_beats() {
     assert_error not_found
 
     id=$(cx-health silence disk | jq -r .id)
-    sqlite3 "$BATS_TEST_TMPDIR/data/health.db" "UPDATE silence SET document = json_set(document, '$.owner', 'ann')"
+    sqlite3 "$BATS_TEST_TMPDIR/data/health.db" "UPDATE silence SET document = json_set(document, '$.owner', 'somebody else')"
     run --separate-stderr cx-health unsilence "$id"
     assert_error permission
     run --separate-stderr cx-health unsilence disk
