@@ -33,7 +33,7 @@ setup() {
 }
 
 teardown() {
-    rm -f "$data-services/rehearsal.json"
+    rm -f "$data-services/rehearsal.json" "$etc/services/late.yaml"
     chown "$EUID" "$data" "$etc/backup/sign.key"
     [[ -z ${kept-} ]] || rm -rf "$kept"
 }
@@ -104,6 +104,18 @@ assert_note() {
     mv "$BATS_TEST_TMPDIR/identity.txt" "$etc/backup"
     assert_success
     [[ ! -e $note ]]
+}
+
+# bats test_tags=ci
+@test "the timer's drill does not ask for a file that was named after the backup, and a typed drill does" {
+    echo 'exit 0' >"$dir/probe"
+    describe true
+    back_up
+    jq -n --arg probe "$dir/probe" '{unit: "late.service", checks: {probe: {exec: ["sh", $probe]}}}' >"$etc/services/late.yaml"
+    run -0 --separate-stderr dr-drill --if-due
+    assert_note .ok true
+    run -1 --separate-stderr dr-drill --no-start
+    assert_note '.reason | test("the backup lacks .*2 such files")' true
 }
 
 change_note() {

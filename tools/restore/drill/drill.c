@@ -36,7 +36,7 @@ struct drill_options {
     const char *progress;
     const char *max_files;
     int64_t files_ms;
-    bool no_start, no_named_files;
+    bool no_start, no_named_files, allow_newer;
     bool keep;
 };
 
@@ -53,6 +53,8 @@ static const cx_option options[] = {
      "restore and check only; start no node"},
     {"no-named-files", CX_FLAG(struct drill_options, no_named_files), NULL, NULL,
      "don't look in the backup for the files that this host's settings name"},
+    {"allow-newer", CX_FLAG(struct drill_options, allow_newer), NULL, NULL,
+     "let the backup lack such a file if the file or its setting has changed since the backup"},
     {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL,
      "keep the scratch directory, for a week at least"},
     {"progress", CX_CHOICE(struct drill_options, progress), "auto|json|none", "auto",
@@ -470,12 +472,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
 
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
-    if (note_step(
-            &drill, "restore",
-            is_described && restore_data(&drill, config, &backup, &failure) &&
-                (option->no_named_files ||
-                 drill_check_named_files(run, config, &backup, service, drill.data, &failure)),
-            &failure))
+    if (note_step(&drill, "restore",
+                  is_described && restore_data(&drill, config, &backup, &failure) &&
+                      (option->no_named_files ||
+                       drill_check_named_files(run, config, &backup, service, drill.data,
+                                               option->allow_newer, &failure)),
+                  &failure))
         load_dumps(&drill, restored, &backup);
     if (drill.ok && verifies && !has_everything(&drill, &backup))
         cx_remark(run, "backup.verify has not run, since it needs all files: --max-files 0 and "

@@ -38,10 +38,11 @@ typedef enum drill_outcome { DRILL_LOADED, DRILL_FAILED, DRILL_NOT_TRIED } drill
 /* Gives a dump to the `drill` of its stream. Unless it is loaded, err says why; *summary is as above. */
 drill_outcome drill_load(const drill_dump *dump, char **summary, cx_err *err);
 
-/* Fails if the newest backup, restored in `data`, lacks a file that the settings name. For an older one that is a remark. */
+/* Fails if the newest backup, restored in `data`, lacks a file that the settings name. For an older one that is a remark,
+ * and with `allows_newer` also if the file or its setting has changed since the backup. */
 CX_MUST_CHECK bool drill_check_named_files(const cx_run *run, const cx_config *config,
                                            const restore_backup *backup, const json_t *service,
-                                           const char *data, cx_err *err);
+                                           const char *data, bool allows_newer, cx_err *err);
 void drill_remark_expiry(const cx_run *run, const restore_backup *backup, const char *data);
 /* Puts lost files into the host's record of findings. */
 void drill_note_damage(const cx_run *run, const cx_config *config, const restore_backup *backup);

@@ -36,21 +36,27 @@ static bool is_own_note(const char *path)
            cx_ends_with(path, "/" CX_AUTOMATIC_SITES ".yaml");
 }
 
+static bool has_changed_since(const char *path, const cx_manifest *manifest)
+{
+    struct stat about;
+
+    return stat(path, &about) == 0 && S_ISREG(about.st_mode) &&
+           about.st_ctim.tv_sec * INT64_C(1000) + about.st_ctim.tv_nsec / 1000000 >=
+               manifest->created_ms;
+}
+
 /* The cluster's settings may change at any time after a backup. A new host gets such a file from the other hosts. */
 static bool is_later_setting(const cx_config *config, const cx_manifest *manifest, const char *path)
 {
     CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
-    struct stat about;
 
-    return cx_exists(home) && cx_path_is_within(path, home) && stat(path, &about) == 0 &&
-           about.st_mtim.tv_sec * INT64_C(1000) + about.st_mtim.tv_nsec / 1000000 >=
-               manifest->created_ms;
+    return cx_exists(home) && cx_path_is_within(path, home) && has_changed_since(path, manifest);
 }
 
 /* A new host needs every file that the settings name. The settings of this host say nothing about the backup of another. */
 bool drill_check_named_files(const cx_run *run, const cx_config *config,
                              const restore_backup *backup, const json_t *service, const char *data,
-                             cx_err *err)
+                             bool allows_newer, cx_err *err)
 {
     const cx_manifest *manifest = backup->manifest;
     CX_AUTO(cx_named_files_free) cx_named_files files = {0};
@@ -65,11 +71,18 @@ bool drill_check_named_files(const cx_run *run, const cx_config *config,
     else if (service != NULL)
         cx_named_files_of_service(config, service, &files);
     for (size_t i = 0; i < files.count; i++) {
-        CX_AUTO(cx_free) char *restored = cx_path_join(data, files.items[i].name);
+        const cx_named_file *file = &files.items[i];
+        CX_AUTO(cx_free) char *restored = cx_path_join(data, file->name);
 
-        if (!cx_exists(restored) && !is_own_note(files.items[i].path) &&
-            !is_later_setting(config, manifest, files.items[i].path) && lacking++ == 0)
-            first = &files.items[i];
+        if (cx_exists(restored) || is_own_note(file->path) ||
+            is_later_setting(config, manifest, file->path))
+            continue;
+        if (allows_newer && (has_changed_since(file->path, manifest) ||
+                             has_changed_since(file->named_by, manifest)))
+            cx_remark(run, "the backup is older than %s, or than the setting that names it",
+                      file->path);
+        else if (lacking++ == 0)
+            first = file;
     }
     if (first != NULL && (manifest->format == 1 || has_successor(backup, name))) {
         cx_remark(run, "the backup lacks %s, which %s names today (%zu such files): %s",
