@@ -191,7 +191,8 @@ mariadb_pack() {
 # report_hidden NAME…: names each database that has tables in the data directory, and is not among these. The name of a directory has
 # codes with @ for all but letters, digits and _.
 report_hidden() {
-    for path in "/proc/$pid/cwd"/*/; do
+    datadir=$(mariadb_sql -e 'SELECT @@datadir')
+    for path in "$datadir"/*/; do
         directory=$(basename "$path")
         case $directory in mysql | sys | performance_schema) continue ;; esac
         find "$path" -name '*.frm' -o -name '*.ibd' -o -name '*.MYD' 2>/dev/null | grep -q . || continue
@@ -200,7 +201,7 @@ report_hidden() {
             # shellcheck disable=SC2254 # it is a pattern
             case $name in $pattern) continue 2 ;; esac
         done
-        printf 'missing: database %s\t%s\n' "$directory" "the user $user can't see it: give the container root's password as MYSQL_ROOT_PASSWORD" >&2
+        printf 'missing: database %s\t%s\n' "$directory" "the user $user can't see it: GRANT it to that user, or set MYSQL_ROOT_PASSWORD. The log of the container's first start has root's password" >&2
         dump_status=3
     done
 }
