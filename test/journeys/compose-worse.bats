@@ -100,10 +100,11 @@ services:
   web:
     image: shop/front
     command: [sleep, "1000"]
-    environment: ["URL=smtp://mail:${WORD}@example.org", KEY, UNUSED, "PRICE=5$$"]
+    environment: ["URL=smtp://mail:${WORD}@example.org", KEY, UNUSED, "PRICE=5$$", LEVEL=debug]
 END
+    on node-1 sed -i s/=debug/=info/ /srv/mail/compose.yaml # an edit that no `up` has followed is no such value
     run as_user node-1 'sudo caxton service discover --add --yes'
-    assert_output --regexp 'only a shell has set KEY, WORD.*/srv/mail/\.env'
+    assert_output --regexp 'only a shell has set .* in KEY, URL,.*/srv/mail/\.env'
     refute_output --regexp 'plum|pear'
     run ! on node-1 cx-config services mail
 

@@ -44,11 +44,14 @@ def is_below($directory): . + "/" | startswith($directory + "/");
 # The mount of a container that holds this path, or null.
 def mount_of($path): [.Mounts[] | select(.Type != "tmpfs") | select(.Destination as $top | $path | is_below($top))] | max_by(.Destination | length);
 
-# shell_variables(UNSET): the input has the containers, the model of their files, and their images. Names the variables whose values
-# the containers have, and the files lack. UNSET has those that the files use, and don't set.
-def shell_variables($unset):
+# Whether this text is what is left of $whole after some of its characters are taken out.
+def is_part_of($whole): . != $whole and (reduce ($whole | explode[]) as $char (explode; if .[0] == $char then .[1:] else . end)) == [];
+
+# shell_variables(HAS_UNSET): the input has the containers, the model of their files, and their images. Names the variables whose
+# values the containers have, and the files lack in whole or in part. HAS_UNSET: the files use a variable that they don't set.
+def shell_variables($has_unset):
     . as [$containers, $model, $images]
     | [$containers[] | .Image as $id | ($model.services[service].environment // {}) as $wanted
        | (.Config.Env - ($images[] | select(.Id == $id).Config.Env // []))[] | capture("^(?<key>[^=]+)=(?<value>.+)") | select(.key | in($wanted))
-       | if $wanted[.key] == null then .key elif (.value | length) > ($wanted[.key] | length) then ($unset / " ")[] else empty end]
+       | .value as $value | select($wanted[.key] | . == null or ($has_unset and (tostring | is_part_of($value)))).key]
     | unique | join(", ");

@@ -88,15 +88,16 @@ find_home() {
         --argjson wanted "$(jq '[.services[].volumes[]?.source, (.secrets, .configs | .[]?.file) | strings | rtrimstr("/")]' <<<"$model")"
 }
 
-# Fails if a container has a value that a shell gave Compose, since cx would make it anew without. Compose's own words name the
-# variables that the files lack; one that they only pass on is null in the model.
+# Fails if a container has a value that a shell gave Compose, since cx would make it anew without. Compose's own words say whether
+# the files lack a variable. Its name is not shown, as it may be the end of a password with a `$`. One that they only pass on is null
+# in the model.
 refuse_shell_variables() {
-    local unset names
-    unset=$(grep -oP '\w+(?=\W+variable is not set)' "$scratch/$project.errors" | sort -u | xargs) || true
-    [[ -n $unset || $model == *null* ]] || return 0
+    local has_unset=false names
+    if grep -q 'variable is not set' "$scratch/$project.errors"; then has_unset=true; fi
+    $has_unset || [[ $model == *null* ]] || return 0
     names=$({ printf '%s\n' "$containers" "$model" && query '.[].Image' | xargs "$engine" image inspect; } |
-        jq -sr -L "$parts" --arg unset "$unset" 'include "containers"; shell_variables($unset)') || return 0 # an image may be gone
-    [[ -z $names ]] || fail "only a shell has set $names, which a restore would lack: put that into $directory/.env" 66
+        jq -sr -L "$parts" --argjson has_unset "$has_unset" 'include "containers"; shell_variables($has_unset)') || return 0 # an image may be gone
+    [[ -z $names ]] || fail "only a shell has set what the containers have in $names, which a restore would lack: put its variables into $directory/.env" 66
 }
 
 # A project may lie directly in a home or system directory. A restore must not put all of that back, so only its files are saved.
