@@ -41,7 +41,7 @@ static bool has_changed_since(const char *path, const cx_manifest *manifest)
     struct stat about;
 
     return stat(path, &about) == 0 && S_ISREG(about.st_mode) &&
-           about.st_ctim.tv_sec * INT64_C(1000) + about.st_ctim.tv_nsec / 1000000 >=
+           about.st_mtim.tv_sec * INT64_C(1000) + about.st_mtim.tv_nsec / 1000000 >=
                manifest->created_ms;
 }
 
