@@ -76,6 +76,7 @@ split_version() {
 
 # is_older_version A B: a build after + does not count. sort puts a pre-release before its release if it follows a tilde.
 is_older_version() {
+    local version_parts # the caller keeps its own
     split_version "$1" && split_version "$2" || return 1
     set -- "${1%+*}" "${2%+*}"
     [[ $1 != "$2" ]] && printf '%s\n' "${@/-/\~}" | LC_ALL=C sort --version-sort --check=quiet
