@@ -310,6 +310,7 @@ save_hours_ago() {
 }
 
 @test "a cap on downloads does not put the stored records in doubt" {
+    rm -rf s3 # the tests of this file share their directory
     start_s3_mock
     back_up_to "type: s3, bucket: backups, endpoint: \"$endpoint\", off_host: true, credentials_file: $PWD/s3/credentials"
     rm -f kit.age
