@@ -29,6 +29,7 @@ OPTIONAL = {
     "qemu-system-x86_64",  # the stage emulated is in no tier
     "docker",  # the runners of GitHub have it
     "wget",  # that of BusyBox, in the containers of a journey
+    "mydumper", "myloader",  # the benchmark of databases installs them on its machine
     "locale-gen",  # a rehearsal installs it in its copy
     # These come with the services that share/services describes.
     "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
