@@ -296,19 +296,6 @@ save_hours_ago() {
     make_recoverable
 }
 
-@test "the dashboard has a row for each host, and a host that is down is not recoverable there or in the status" {
-    make_recoverable
-    open_page
-    page_says 'node-1 yes node-2 yes'
-    on 1 cx-backup create --component agent_state
-    page_says 'node-1 no node-2 yes'
-    reasons_are 1 incomplete
-    local-cluster kill node-2
-    page_says 'node-1 no node-2 unknown'
-    look 2
-    assert_equal "$(jq -r .status <<<"$row")" unknown
-}
-
 @test "a cap on downloads does not put the stored records in doubt" {
     rm -rf s3 # the tests of this file share their directory
     start_s3_mock
@@ -321,4 +308,18 @@ save_hours_ago() {
     on 1 cx-backup create >created
     look 1
     jq -e '.parts | index("records") == null' <<<"$row"
+    rm kit.age # it knows only the bucket
+}
+
+@test "the dashboard has a row for each host, and a host that is down is not recoverable there or in the status" {
+    make_recoverable
+    open_page
+    page_says 'node-1 yes node-2 yes'
+    on 1 cx-backup create --component agent_state
+    page_says 'node-1 no node-2 yes'
+    reasons_are 1 incomplete
+    local-cluster kill node-2
+    page_says 'node-1 no node-2 unknown'
+    look 2
+    assert_equal "$(jq -r .status <<<"$row")" unknown
 }
