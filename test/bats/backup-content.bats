@@ -78,7 +78,8 @@ setup() {
 @test "create, ls, restore: a file of more than 62,600 pieces" {
     local id
     # The last 64 bytes of a short piece cut a file wherever they stand, once the piece has its least size.
-    head -c 48M /dev/urandom >src/random
+    # One piece in nine is short, so the file needs many to be sure to have one.
+    head -c 200M /dev/urandom >src/random
     id=$(save)
     cx-backup show "$id" --repo "$repo" >manifest
     cx-backup ls "$id" --repo "$repo" --json | jq 'select(.size > 9).segments' >packs
