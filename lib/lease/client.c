@@ -248,6 +248,43 @@ static void judge_round(cx_lease_client *client)
     client->settled = true;
 }
 
+static void add_granter(cx_lease_client *client, const cx_api_node *node)
+{
+    const size_t at = client->nodes.count;
+
+    cx_api_nodes_add(&client->nodes, node->node_id, node->api_addr, node->status);
+    client->votes = cx_realloc(client->votes, at + 1, sizeof *client->votes);
+    client->granters = cx_realloc(client->granters, at + 1, sizeof *client->granters);
+    client->votes[at] = (cx_lease_vote){0};
+    client->granters[at] = (struct granter){0};
+}
+
+static bool is_granter(const cx_lease_client *client, const cx_api_node *node)
+{
+    for (size_t i = 0; i < client->nodes.count; i++)
+        if (strcmp(client->nodes.items[i].api_addr, node->api_addr) == 0)
+            return true;
+    return false;
+}
+
+/* Adds the nodes that have joined since the lease was taken: a majority may now need their votes.
+ * Call it between rounds. It leaves half of the lease's remaining time for the renewal. */
+static void add_new_granters(cx_lease_client *client)
+{
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes all = {0};
+    int64_t timeout_ms = (cx_claim_stop_at_ms(&client->claim) - cx_boot_ms()) / 2;
+    int64_t least;
+    cx_err ignored = {0};
+
+    if (timeout_ms > CX_LEASE_CALL_MS)
+        timeout_ms = CX_LEASE_CALL_MS;
+    if (timeout_ms <= 0 || !cx_lease_granters(client->api, timeout_ms, &all, &least, &ignored))
+        return;
+    for (size_t i = 0; i < all.count; i++)
+        if (!is_granter(client, &all.items[i]))
+            add_granter(client, &all.items[i]);
+}
+
 static void on_wake(evutil_socket_t fd, short what, void *arg)
 {
     cx_lease_client *client = arg;
@@ -256,10 +293,14 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
     (void)what;
     if (read(fd, &times, sizeof times) < 0 || client->lost)
         return;
-    if (client->round_open)
+    if (client->round_open) {
         judge_round(client);
-    else
-        start_round(client);
+        return;
+    }
+    if (client->verdict.kind == CX_CLAIM_RENEW &&
+        client->claim.expected > (int64_t)client->nodes.count)
+        add_new_granters(client);
+    start_round(client);
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)
@@ -437,10 +478,7 @@ bool cx_lease_open(cx_api *api, const cx_api_nodes *nodes, int64_t expected,
     client->path = cx_format("/api/v1/leases/%s", request->name);
     client->mark = request->mark;
     for (size_t i = 0; i < nodes->count; i++)
-        cx_api_nodes_add(&client->nodes, nodes->items[i].node_id, nodes->items[i].api_addr,
-                         nodes->items[i].status);
-    client->votes = cx_alloc(nodes->count, sizeof *client->votes);
-    client->granters = cx_alloc(nodes->count, sizeof *client->granters);
+        add_granter(client, &nodes->items[i]);
     cx_random(&seed, sizeof seed);
     client->claim = cx_claim_new(request->ttl_ms, expected, cx_rng_seed(seed));
     if (!open_loop(client, err))
@@ -464,7 +502,7 @@ void cx_lease_close(cx_lease_client **owner)
     if (client->loop != NULL)
         event_base_free(client->loop);
     cx_fd_close(&client->wake_fd);
-    for (size_t i = 0; i < client->nodes.count && client->granters != NULL; i++)
+    for (size_t i = 0; i < client->nodes.count; i++)
         cx_json_free(&client->granters[i].answer);
     cx_free(&client->granters);
     cx_free(&client->votes);

@@ -309,3 +309,26 @@ counts() {
     local-cluster start node-5
     wait_until 30 counts 4 node-1 node-2 node-3
 }
+
+# is_renewed_on NODE FILE: true when the end of the lease there is later than at the first look, which FILE keeps.
+is_renewed_on() {
+    local end
+    end=$(on "$1" cx-lock list --node "$1" | jq -e '.leases[].expires_at | sub("[.].*"; "Z") | fromdate') || return
+    [[ -e $2 ]] || echo "$end" >"$2"
+    ((end > $(<"$2") + 3))
+}
+
+@test "a lease that was taken on a lone node lasts when a second one joins" {
+    local holder
+    up 1 --no-watch
+    cd "$BATS_TEST_TMPDIR"
+    on node-1 cx-lock run growing -- sh -c 'touch held; until [ -e done ]; do sleep 0.2; done' 3>&- &
+    holder=$!
+    wait_until 20 test -e held
+
+    up 2 --no-watch
+
+    wait_until 40 is_renewed_on node-2 first-end
+    touch 'done'
+    wait "$holder"
+}
