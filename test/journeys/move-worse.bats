@@ -72,7 +72,8 @@ hand_over() {
     start_client
     hand_over
     as_admin "sudo caxton move --finish $(<"$BATS_FILE_TMPDIR/code")" </dev/null | break_storage_at load_databases >"$BATS_TEST_TMPDIR/records"
-    output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.status == "failed"' true
+    # The storage breaks before the load has read its backup, or only before the claim.
+    output="$(tail -n 1 "$BATS_TEST_TMPDIR/records")" assert_json '.stage == "unfinished" or .status == "failed"' true
     mend_storage
 
     as_ops 'sudo caxton move --undo --yes' </dev/null
