@@ -177,7 +177,9 @@ is_recoverable() {
         { grep -v "^ca_url:" /etc/caxton/config.yaml; echo "cert_dir: /etc/caxton/certs"; } | awk -F: "!/^cert_dir/ || !seen++" >agents/.own/config.yaml
         export CX_CONFIG=$PWD/agents/.own/config.yaml
         cx-backup keygen --quiet >/dev/null
-        cx-backup records --quiet | jq -e ".destinations[0].proof" >&2
+        # The records come with a note beside the data directory, where only root may write.
+        { grep -v "^data_dir:" "$CX_CONFIG"; echo "data_dir: $PWD/agents/.own/data"; } >agents/.own/records.yaml
+        cx-backup records --config agents/.own/records.yaml --quiet | jq -e ".destinations[0].proof" >&2
         cx-backup create --no-services --quiet --type full --wait 2m | jq -r .id')
     assert_equal "$(wc -l <<<"$forged")" 2
     for forged in $forged; do
