@@ -259,27 +259,51 @@ static void add_granter(cx_lease_client *client, const cx_api_node *node)
     client->granters[at] = (struct granter){0};
 }
 
+/* `cluster` is a node's answer about the members. */
+static void list_granters(const json_t *cluster, cx_api_nodes *nodes)
+{
+    size_t at;
+    json_t *member;
+    cx_err ignored;
+
+    json_array_foreach (json_object_get(cluster, "members"), at, member) {
+        const char *status = cx_json_text_or_empty(member, "status");
+        const char *node_id = cx_json_text_or_empty(member, "node_id");
+        const char *address = cx_api_member_address(member);
+
+        if (strcmp(status, "left") != 0 && address[0] != '\0' &&
+            cx_check_id("node_id", node_id, &ignored))
+            cx_api_nodes_add(nodes, node_id, address, status);
+    }
+}
+
 static bool is_granter(const cx_lease_client *client, const cx_api_node *node)
 {
     for (size_t i = 0; i < client->nodes.count; i++)
-        if (strcmp(client->nodes.items[i].api_addr, node->api_addr) == 0)
+        if (strcmp(client->nodes.items[i].node_id, node->node_id) == 0 ||
+            strcmp(client->nodes.items[i].api_addr, node->api_addr) == 0 ||
+            cx_json_has_text(client->granters[i].answer, "node_id", node->node_id))
             return true;
     return false;
 }
 
 /* Adds the nodes that have joined since the lease was taken: a majority may now need their votes.
- * Call it between rounds. It leaves half of the lease's remaining time for the renewal. */
+ * A node that has just answered names them, in at most half of the time that is left to renew. */
 static void add_new_granters(cx_lease_client *client)
 {
+    CX_AUTO(cx_json_free) json_t *cluster = NULL;
     CX_AUTO(cx_api_nodes_free) cx_api_nodes all = {0};
-    int64_t timeout_ms = (cx_claim_stop_at_ms(&client->claim) - cx_boot_ms()) / 2;
-    int64_t least;
+    const int64_t half_ms = (cx_claim_stop_at_ms(&client->claim) - cx_boot_ms()) / 2;
+    size_t asked = 0;
     cx_err ignored = {0};
 
-    if (timeout_ms > CX_LEASE_CALL_MS)
-        timeout_ms = CX_LEASE_CALL_MS;
-    if (timeout_ms <= 0 || !cx_lease_granters(client->api, timeout_ms, &all, &least, &ignored))
+    while (asked < client->nodes.count && client->granters[asked].answer == NULL)
+        asked++;
+    if (asked == client->nodes.count || half_ms <= 0 ||
+        !cx_api_call(client->api, &client->nodes.items[asked], "GET", "/api/v1/cluster", NULL,
+                     half_ms < CX_LEASE_CALL_MS ? half_ms : CX_LEASE_CALL_MS, &cluster, &ignored))
         return;
+    list_granters(cluster, &all);
     for (size_t i = 0; i < all.count; i++)
         if (!is_granter(client, &all.items[i]))
             add_granter(client, &all.items[i]);
@@ -297,8 +321,7 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
         judge_round(client);
         return;
     }
-    if (client->verdict.kind == CX_CLAIM_RENEW &&
-        client->claim.expected > (int64_t)client->nodes.count)
+    if (client->verdict.kind == CX_CLAIM_RENEW)
         add_new_granters(client);
     start_round(client);
 }
@@ -436,20 +459,10 @@ bool cx_lease_granters(cx_api *api, int64_t timeout_ms, cx_api_nodes *nodes, int
                        cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *cluster = NULL;
-    size_t at;
-    json_t *member;
 
     if (!cx_api_cluster(api, timeout_ms, &cluster, err))
         return cx_wrap(err, "find the members");
-    json_array_foreach (json_object_get(cluster, "members"), at, member) {
-        const char *status = cx_json_text_or_empty(member, "status");
-        const char *node_id = cx_json_text_or_empty(member, "node_id");
-        const char *address = cx_api_member_address(member);
-
-        if (strcmp(status, "left") != 0 && address[0] != '\0' &&
-            cx_check_id("node_id", node_id, err))
-            cx_api_nodes_add(nodes, node_id, address, status);
-    }
+    list_granters(cluster, nodes);
     if (nodes->count == 0)
         return cx_fail(err, CX_UNAVAILABLE, "no member has a node API") ||
                cx_hint(err, "is cx-node running? caxton cluster members shows who is there");

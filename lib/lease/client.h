@@ -27,7 +27,7 @@ typedef struct cx_lease_request {
 
 typedef struct cx_lease_client cx_lease_client;
 
-/* Copies all but the api, which outlives the client. */
+/* Copies all but the api, which outlives the client. After a failed renewal, members that `nodes` lacks are asked, too. */
 CX_MUST_CHECK bool cx_lease_open(cx_api *api, const cx_api_nodes *nodes, int64_t expected,
                                  const cx_lease_request *request, cx_lease_client **client,
                                  cx_err *err);

@@ -14,7 +14,7 @@ typedef struct lock_place {
 #define LOCK_NODE_OPTION(type, field)                             \
     {                                                             \
         "node", CX_LIST(type, field.nodes), "NODE_ID|ADDR", NULL, \
-            "ask these nodes only; default: every member"         \
+            "ask these nodes; default: every member"              \
     }
 #define LOCK_OWNER_OPTION(type, field)                                          \
     {                                                                           \
