@@ -162,7 +162,7 @@ advice_to_recover() {
 
 @test "backups: after a drill has missed a file that is newer than the backup, the commands of the status help" {
     echo 'checks: {page: {tcp: "127.0.0.1:80"}}' | as_user node-1 'sudo install -m 644 /dev/stdin /etc/caxton/services/late.yaml'
-    on node-1 rm /var/lib/caxton-services/drill.json # a drill is due
+    on node-1 rm /var/lib/caxton-services/drill.json  # a drill is due
     on node-1 systemctl start cx-backup-drill.service # the timer's drill allows for such a file
     run -1 as_user node-1 'sudo caxton backup drill'
     advises_backup() { advice_to_recover | grep -qx 'sudo caxton backup create'; }
