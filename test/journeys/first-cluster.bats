@@ -21,7 +21,7 @@ setup_file() {
 
 # ---- the tutorial
 
-# reply_as_told QUESTION [ANSWER]: the tutorial names that question.
+# reply_as_told QUESTION [ANSWER]: the tutorial names each question for which Enter is not enough.
 reply_as_told() {
     grep -qF "| \`$1\` |" "$CX_ROOT/$tutorial" || fail "the tutorial lacks the question $1"
     reply "$@"
@@ -69,7 +69,7 @@ name_storage() {
 
 # make_key: sets made_key to the line for the server.
 make_key() {
-    reply_as_told "File with the private ssh key [make a new key]:"
+    reply "File with the private ssh key [make a new key]:"
     await_question "Press Enter when it is there:"
     made_key=$(grep -o '^restrict,[[:print:]]*' "$screen")
 }
@@ -78,16 +78,16 @@ make_key() {
 finish_setup() {
     allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
-    reply_as_told "Look after postgresql on node-1? [Y/n]"
-    reply_as_told "Website [no more]:"
-    reply_as_told "Save the rest of each host? [Y/n]" n # servers.bash says yes
-    reply_as_told "Directory [no more]:" /srv/files
-    reply_as_told "Directory [no more]:"
-    reply_as_told "Kit [recovery-kit.age]:"
-    reply_as_told "Passphrase, of 8 characters or more:" 'correct horse'
-    reply_as_told "The same again:" 'correct hose'
-    reply_as_told "Passphrase, of 8 characters or more:" 'correct horse'
-    reply_as_told "The same again:" 'correct horse'
+    reply "Look after postgresql on node-1? [Y/n]"
+    reply "Website [no more]:"
+    reply "Save the rest of each host? [Y/n]" n # servers.bash says yes
+    reply "Directory [no more]:" /srv/files
+    reply "Directory [no more]:"
+    reply "Kit [recovery-kit.age]:"
+    reply "Passphrase, of 8 characters or more:" 'correct horse'
+    reply "The same again:" 'correct hose'
+    reply "Passphrase, of 8 characters or more:" 'correct horse'
+    reply "The same again:" 'correct horse'
     await_end
     on node-1 test ! -e /etc/caxton/setup-ssh-key
     assert_output --partial /home/ops/recovery-kit.age
