@@ -89,9 +89,10 @@ has_tick_of() { # ADDRESS
     grep -E "/cron/[0-9:]+/$1\"" "$HOOKED/received"
 }
 
-# assert_stopped NAME: nothing of the team or of cx runs there, but ssh does.
+# assert_stopped NAME: nothing of the team or of cx runs there, but ssh does. A look for updates only reads, in a unit of its own,
+# and may end by itself.
 assert_stopped() {
-    assert_equal "$(on "$1" ps -eo comm= | grep -E '^(socat|postgres|cron|nginx|redis|docker|cx-(node|health|gossip|ca))' | sort -u | xargs)" ""
+    assert_equal "$(on "$1" ps -eo comm=,args= | grep -E '^(socat|postgres|cron|nginx|redis|docker|cx-(node|health|gossip|ca))' | grep -v 'cx-health updates')" ""
     on "$1" systemctl is-active --quiet ssh
 }
 
