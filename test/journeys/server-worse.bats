@@ -99,13 +99,14 @@ kill_recovery_when() {
     mount_disk node-2 archive /srv/archive
     recover 1 --yes
     assert_json '.held, ([.missing[].what] | sort[])' "$(printf '%s\n' true 'disk /srv/photos' \
-        'file /etc/'{nftables.conf,pam.d/sshd,ssh/sshd_config.d/{20-team,30-address}.conf})"
+        'file /etc/'{nftables.conf,pam.d/sshd,ssh/sshd_config.d/20-team.conf})"
     run ! is_anything_running
     run ! on node-2 cx-backup create --service rest-of-host
 
     mount_disk node-2 empty /srv/photos
     recover 1
     assert_json '[.held, ([.missing[].what] | sort)]' '[false,["firewall","sshd allowusers"]]'
+    assert_equal "$(on node-2 cat /etc/ssh/sshd_config.d/30-address.conf)" "ListenAddress 10.0.0.2"
     on node-2 grep 'behind 10.0.0.1' /etc/sysctl.d/90-shop.conf # an address in a comment holds no file back
     assert_equal "$(on node-2 cat /srv/{photos,archive}/a | xargs)" "old newer"
     assert_equal "$(as_admin 'sudo sshd -T | grep ^passwordauth')" "passwordauthentication no"
