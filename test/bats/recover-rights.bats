@@ -128,7 +128,7 @@ END
     assert_equal "$(jq -r '.previous[]' recovering)" "$PWD/snap/.old"
 }
 
-# recover_login key|password: the lost host has refused passwords, and this one's image allows them. Prints what is missing.
+# recover_login key|password [IS_REHEARSAL]: the lost host has refused passwords, and this one's image allows them. Prints what is missing.
 recover_login() {
     need_host sshd ssh ssh-keygen useradd
     rm -rf host-etc/ssh host-etc/nologin
@@ -141,7 +141,9 @@ recover_login() {
     echo /etc/ssh/sshd_config >kept/tried
     mkdir -m 755 host-etc/ada # the trial has a copy of /etc, and so of this home
     if [[ $1 == key ]]; then install -D -m 644 host-etc/ssh/ssh_host_ed25519_key.pub host-etc/ada/.ssh/authorized_keys; fi
+    echo "${2:-false}" >is-rehearsal
     run -0 --separate-stderr on_host <<'END'
+        option[rehearse]=$(<is-rehearsal)
         useradd --no-log-init --password '$6$salt$new' --home-dir /etc/ada ada
         mkdir /run/sshd
         restore_login
@@ -158,6 +160,13 @@ END
     assert_output ""
     assert_equal "$(<in-force)" "maxauthtries 3 passwordauthentication no"
     assert_equal "$(cd kept/new/etc/ssh/sshd_config.d && echo *)" "50-cloud-init.conf 60-root.conf"
+}
+
+# bats test_tags=ci
+@test "a rehearsal has no login to keep, so it takes the old settings of sshd although they refuse its caller" {
+    recover_login password true
+    assert_output ""
+    assert_equal "$(<in-force)" "maxauthtries 3 passwordauthentication no"
 }
 
 # bats test_tags=ci

@@ -197,6 +197,8 @@ restore_login() {
     if ! grep -qx tried "$scratch/works" || { $is_by_ssh && ! grep -qx ssh "$scratch/works"; }; then
         refuse_files "your login can't be tried on this host (see $kept/login.log)" "${settings[@]}" "${rules[@]}" "${new_files[@]}"
     else
+        # Nobody logs in to a rehearsal's copy. Root may have a key there that the old settings refuse on purpose.
+        if ${option[rehearse]:-false} && ! is_move; then sed -i -E '/^(ssh|sudo.*)$/d' "$scratch/works"; fi
         adopt_each "${settings[@]}"
         retire_sshd_files "${new_files[@]}"
         ((${#rules[@]} == 0)) || adopt_together "${rules[@]}" || refuse_files "$reason; the old firewall is NOT in force" "${rules[@]}"
