@@ -132,7 +132,7 @@ kill_recovery_when() {
     begin_with usual
     on node-2 install -D -m 600 /dev/null /root/.ssh/authorized_keys
     recover 1 --yes --data-only
-    assert_json '[.missing[].what] - ["program of site"]' '["service nginx"]'
+    assert_json '[.missing[].what] - ["program of site"]' '["service nginx","clients of 3000/tcp","clients of 3001/tcp"]'
     assert_equal "$(on node-2 runuser -u postgres -- psql -XAt shop -c 'SELECT count(*) FROM cards')" 1
     on node-2 bash -ec '[[ -s $(echo /var/lib/lost-host/*/old/etc/shop/env) && $(stat -c %a /var/lib/lost-host) == 700 ]]
         [[ ! -e /etc/shop && ! -e /var/spool/cron/crontabs/ada && ! -e /home/ada && ! -s /root/.ssh/authorized_keys ]]'
