@@ -105,7 +105,7 @@ kill_recovery_when() {
 
     mount_disk node-2 empty /srv/photos
     recover 1
-    assert_json '[.held, ([.missing[].what] | sort)]' '[false,["firewall","sshd allowusers"]]'
+    assert_json '[.held, ([.missing[].what] | sort)]' '[false,["clients of 3000/tcp","clients of 3001/tcp","firewall","sshd allowusers"]]'
     assert_equal "$(on node-2 cat /etc/ssh/sshd_config.d/30-address.conf)" "ListenAddress 10.0.0.2"
     on node-2 grep 'behind 10.0.0.1' /etc/sysctl.d/90-shop.conf # an address in a comment holds no file back
     assert_equal "$(on node-2 cat /srv/{photos,archive}/a | xargs)" "old newer"
