@@ -142,7 +142,8 @@ hold_table() {
     wait_until 30 find_holder
     # The dump's pauses only cost time here.
     install -D /dev/stdin quick/sleep <<<$'#!/bin/sh\nexec /bin/sleep 0.05'
-    describe "/usr/bin/env, 'PATH=$PWD/quick:$PATH', $services/save-$ENGINE"
+    printf '#!/bin/bash\nPATH=%q exec %q\n' "$PWD/quick:$PATH" "$services/save-$ENGINE" | install /dev/stdin save
+    describe "$PWD/save"
 }
 
 find_holder() {
