@@ -69,9 +69,13 @@ assert_end() { # STATUS [REASON]
 
 # await_room: sets loop to the file in /sys whose number changes when the room's loop device is set free, and loop_use to that number.
 await_room() {
-    wait_until 300 on node-1 pgrep mmdebstrap
-    loop=/sys/dev/block/$(on node-1 bash -c 'findmnt --task "$(pgrep --oldest mmdebstrap)" --noheadings --raw --output MAJ:MIN --types ext4 | grep -m 1 ^7:')/diskseq
+    wait_until 300 find_room_device
+    loop=/sys/dev/block/$(find_room_device)/diskseq
     loop_use=$(<"$loop")
+}
+
+find_room_device() {
+    on node-1 bash -c 'findmnt --task "$(pgrep --oldest --exact mmdebstrap)" --noheadings --raw --output MAJ:MIN --types ext4 | grep -m 1 ^7:'
 }
 
 is_nothing_left() {
