@@ -97,8 +97,11 @@ guarded() {
     guarded 'claim_rehearsal claim'
 }
 
-@test "the keys leave the memory after kill -9" {
-    run -137 guarded 'echo "$scratch" >place; forget_keys_after_kill; kill -9 $$'
+@test "the keys leave the memory after kill -9, and so does what a child writes there later" {
+    run -137 guarded 'echo "$scratch" >place; forget_keys_after_kill
+        { while [[ -e $scratch ]]; do sleep 0.1; done; mkdir "$scratch"; touch written; } &>/dev/null &
+        kill -9 $$'
+    wait_until 60 test -e written
     wait_until 60 test ! -e "$(<place)"
 }
 

@@ -172,8 +172,9 @@ end_guard() {
 }
 
 # forget_keys_after_kill: no trap runs after kill -9. This process has a session of its own, so a kill of the whole job misses it.
+# Children of the killed one may make the folder again; they hold its lock until they end.
 forget_keys_after_kill() (
     close_inherited
-    setsid --fork sh -c 'while [ -e "$1/pid" ] && read -r stat <"/proc/$0/stat" && [ "${stat##*) [ZX] }" = "$stat" ]; do sleep 1; done; rm -rf "$1"' \
-        $$ "$scratch" </dev/null &>/dev/null
+    setsid --fork sh -c 'while [ -e "$1/pid" ] && read -r stat <"/proc/$0/stat" && [ "${stat##*) [ZX] }" = "$stat" ]; do sleep 1; done
+        rm -rf "$1"; flock 0; rm -rf "$1"' $$ "$scratch" <"$scratch/pid" &>/dev/null
 )
