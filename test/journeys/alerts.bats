@@ -192,7 +192,7 @@ recipe_of() {
     as_user node-2 'chmod 700 . && cd /usr/share/cx/scripts && install -m 700 schedule ~/timers && install -m 700 maintenance ~/chores'
     on node-2 bash -c 'rm /etc/systemd/system/cx-maintenance-daily.service'
 
-    as_user node-2 'sudo ./timers && sudo ./chores daily --task rotate_logs' >&2
+    as_user node-2 'sudo ./timers --yes && sudo ./chores daily --task rotate_logs' >&2
 
     grep -q '^ExecStart=/usr/share/cx/scripts/maintenance daily' "$MACHINES/node-2/etc/systemd/system/cx-maintenance-daily.service"
     run -0 on node-2 find /var/log/caxton/reports/rotate_logs -name '*.json' -printf '%u\n'
