@@ -30,8 +30,7 @@ static void stop_reading(struct reader *reader)
 
 static void refuse_document(struct reader *reader, const char *reason)
 {
-    cx_fail(reader->err, CX_MALFORMED, "XML, line %lu: %s",
-            XML_GetCurrentLineNumber(reader->parser), reason);
+    cx_fail(reader->err, CX_MALFORMED, "XML: %s", reason);
     stop_reading(reader);
 }
 
