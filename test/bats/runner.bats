@@ -278,7 +278,7 @@ noting() {
 
     assert_runs "large" release --part 1/2
     assert_line --partial "planned at 11 minutes"
-    assert_line --partial "The budget: 127 minutes"
+    assert_line --partial "The budget: 170 minutes"
     assert_runs "medium new small" release --part 2/2
     assert_line "test/times.txt has no row for: bats/new"
 
